@@ -1,8 +1,9 @@
 import { createHash } from 'node:crypto';
 
 /**
- * The id of a configuration (R7): 16 hex digits, the first 8 bytes of the SHA-256 of a canonical text of what must be the same
- * at all roles. Every message carries it, and another id is refused. The order in which acceptors are named does not matter.
+ * R7: returns the id of a configuration, which is 16 hex digits: the first 8 bytes of the SHA-256 of the settings that
+ * all roles must agree on. Every message carries this id, and a receiver refuses a message with a different one. The
+ * order of `acceptorIds` does not matter.
  */
 export function configurationId(cluster: string, acceptorIds: readonly number[], quorum: string): string {
   const acceptors = [...acceptorIds].sort((a, b) => a - b).join(',');

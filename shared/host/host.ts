@@ -1,8 +1,9 @@
 /**
- * What every role's process runs around the role itself: metrics, the event-loop monitor, injected faults, tracing, the admin pages,
- * a gRPC server with the services that all roles share, readiness, and an orderly stop.
+ * The infrastructure that every role needs: metrics, the event-loop monitor, fault injection, tracing, the admin HTTP
+ * endpoints, a gRPC server with the shared services, readiness, and graceful shutdown.
  *
- *   new Host ─▶ servePages (so that a long start can be watched) ─▶ serve ─▶ started … ─▶ stop
+ * A role calls, in this order: `new Host`, `servePages` (early, so that a slow start can be monitored), `serve`,
+ * `started`, and finally `stop`.
  *
  * One set of readiness checks feeds `/readyz`, gRPC health and `Status`.
  */
@@ -53,27 +54,30 @@ import { Admission } from '../rpc/server/admission.ts';
 import { REFUSALS } from '../rpc/server/limits.ts';
 import type { Refusal } from '../rpc/server/limits.ts';
 
-/** What a role's process gives to the role. */
+/** The dependencies that the surrounding process provides to a role. */
 export interface RolePorts {
   readonly log: Log;
-  /** The process must end at once, with a failure (R4). */
+  /** R4: called when the process must exit immediately with a failure. */
   readonly onFatal: (reason: string, error: unknown) => void;
-  /** The process must end, and each new start would end in the same way until an operator acts. */
+  /** Called when the process must exit, and a restart would fail in the same way until an operator acts. */
   readonly onRefused: (reason: string) => void;
   readonly clock?: Clock;
   readonly random?: Random;
   /** A file with the descriptors of the protocol. If it is given, the process serves gRPC reflection. */
   readonly reflectionFile?: string;
-  /** The role runs in somebody else's process, which it does not measure. Default false. */
+  /**
+   * True if the role runs inside an application's process, in which case it collects no process-wide metrics. Default
+   * false.
+   */
   readonly isEmbedded?: boolean;
 }
 
-/** A role that runs. */
+/** The handle of a started role. */
 export interface RunningRole {
-  /** The addresses of gRPC and of the admin pages, with the ports that were bound. */
+  /** The gRPC address and (below) the admin HTTP address, each with the port that was actually bound. */
   readonly address: string;
   readonly http: string;
-  /** Ends the role in order. Work in progress gets up to `graceMs`. */
+  /** Stops the role gracefully. Work in progress gets up to `graceMs`. */
   stop(graceMs: number): Promise<void>;
 }
 
@@ -87,7 +91,7 @@ export interface HostConfig extends Partial<LimitSettings>, MembershipConfig, St
 }
 
 export interface HostOptions {
-  /** This process, as its messages name it. */
+  /** The identity that this process puts in the header of its messages. */
   readonly header: Header;
   /** The quorum system, for `Status`. */
   readonly quorum: Pick<QuorumSystem, 'name' | 'setting'>;
@@ -95,34 +99,34 @@ export interface HostOptions {
   readonly ports: RolePorts;
 }
 
-/** What the admin pages show of a role, and when the role is ready. */
+/** The readiness checks and the status that a role supplies to the admin HTTP endpoints. */
 export interface RolePages extends Pick<ArrivalOptions, 'others' | 'reaches' | 'isPatient'> {
   readonly checks: Checks;
   /** The content of `/status.json`: plain data. */
   readonly status: () => unknown;
 }
 
-/** What a role serves by gRPC. */
+/** The gRPC services of a role, and the server options that the role chooses. */
 export type RoleServices = Pick<
   ServeOptions,
   'facing' | 'services' | 'toStatus' | 'onInvariant' | 'onAnswered' | 'cluster'
 >;
 
-/** How a role ends. */
+/** The role's own part of a graceful shutdown. `Host.stop` uses these fields in order. */
 export interface RoleEnd {
-  /** Answers what was taken in, while the servers still run. */
+  /** Finishes the requests that were already accepted, while the servers are still running. */
   readonly drain?: () => Promise<unknown>;
-  /** Milliseconds that calls in progress get after that. */
+  /** How many milliseconds the calls still in progress get after `drain`. */
   readonly callsMs: number;
-  /** Ends the role's own work. No call arrives any more. */
+  /** Stops the role's own work. The servers are closed by then, so no more calls arrive. */
   readonly close: () => Promise<void> | void;
 }
 
-/** How long answers may take to leave when the process must end. Milliseconds. */
+/** How long `refuse` waits for pending responses to be sent before the process exits, in milliseconds. */
 const LAST_ANSWERS_MS = 200;
 
 export class Host {
-  /** This process, as its messages name it; and what it expects of the headers of others. */
+  /** The identity that this process puts in its messages. The headers of incoming messages are checked against it. */
   readonly header: Header & { hasChanged?: boolean };
   readonly log: Log;
   readonly clock: Clock;
@@ -133,7 +137,7 @@ export class Host {
   readonly eventLoop: EventLoop;
   readonly faults: Faults;
   readonly membership: Membership;
-  /** Of the ports of `serveClients`. */
+  /** The TLS and access settings of the store ports that `serveClients` opens. */
   readonly storeDoors: StoreDoors;
   readonly #options: HostOptions;
   readonly #tracing: Tracing;
@@ -145,9 +149,9 @@ export class Host {
   #arrival: Arrival | undefined;
   #referral: Referral | undefined;
   #pages: AdminServer | undefined;
-  /** One for each port; the first is for clients. */
+  /** One gRPC server for each port. The first one serves clients. */
   readonly #servers: RunningServer[] = [];
-  /** Those of the role itself, whose gRPC health follows its readiness. */
+  /** The servers of the role itself, without those of stores. Their gRPC health follows the role's readiness. */
   readonly #ownServers: RunningServer[] = [];
   readonly #admission: Admission;
   #isStopping = false;
@@ -155,7 +159,6 @@ export class Host {
   constructor(options: HostOptions) {
     const { header, config, ports } = options;
     const { log, clock = realClock } = ports;
-    // Every role hashes whole values at fast ballots.
     this.#options = options;
     this.header = { ...header };
     this.#quorum = options.quorum;
@@ -187,12 +190,12 @@ export class Host {
     return this.#tracing.tracer;
   }
 
-  /** Where gRPC is served; before `serve` the address as it was set. */
+  /** The bound gRPC address, or the configured one until `serve` has run. */
   get address(): string {
     return this.#servers[0]?.address ?? hostPortText(this.#options.config.listen);
   }
 
-  /** Where the admin pages are served. */
+  /** The address of the admin HTTP endpoints. */
   get http(): string {
     return this.#pages?.address ?? hostPortText(httpAddress(this.#options.config));
   }
@@ -201,24 +204,30 @@ export class Host {
     return this.clock.now() - this.#startedAt;
   }
 
-  /** The newest configuration; undefined while that is the first, which the settings name. */
+  /**
+   * The current configuration of acceptors. Undefined while the cluster is still in its first one, which the settings
+   * describe.
+   */
   get later(): Configuration | undefined {
     return this.#later;
   }
 
-  /** The role goes on in a later configuration (R17), or a standby in the first one of another cluster. */
+  /**
+   * R17: switches to a later configuration of acceptors. A standby may also switch to the first configuration of
+   * another cluster.
+   */
   adopt(configuration: Configuration): void {
     this.#later = configuration.number === 1 ? undefined : configuration;
     this.#quorum = quorumOf(configuration);
     this.header.hasChanged = this.#later !== undefined;
   }
 
-  /** Why the role cannot do its job now; empty when it can. */
+  /** Returns the reasons why the role is not ready. Empty if it is ready. */
   notReady(): string[] {
     return this.failedChecks().map(({ text }) => text);
   }
 
-  /** Programs go by the name; the text is for people. */
+  /** Returns the readiness checks that fail. Programs should match on `name`; `text` is meant for people. */
   failedChecks(): { readonly name: string; readonly text: string }[] {
     if (this.#isStopping) return [{ name: 'running', text: 'running: it is stopping' }];
     return Object.entries(this.#checks).flatMap(([name, check]) => {
@@ -243,7 +252,7 @@ export class Host {
     };
   }
 
-  /** The shares of the memory budget in bytes, for `Status`. */
+  /** Reports the use and the limit of each share of the memory budget, in bytes, for `Status`. */
   queues(): Queue[] {
     const refused = refusedAt(this.#servers, 'memory');
     return sharesOf(this.memory).map((share) => ({
@@ -254,7 +263,7 @@ export class Host {
     }));
   }
 
-  /** Serves the admin pages. Throws SynodError when it cannot listen. */
+  /** Starts the admin HTTP endpoints. Throws SynodError if it cannot listen. */
   async servePages({ checks, status, ...arrival }: RolePages): Promise<void> {
     const { header, log, clock, timing } = this;
     const reachesAcceptors = (): boolean => checks['acceptors']?.() === true;
@@ -264,7 +273,7 @@ export class Host {
       log.info({ notReady: this.notReady() }, 'clients that came through a balancer are told to connect again');
       for (const each of this.#servers) each.refer();
     };
-    // No acceptor can stand in for another one.
+    // Acceptors are not interchangeable, so an acceptor never asks its callers to reconnect elsewhere.
     if (header.role !== 'acceptor')
       this.#referral = new Referral({ role: header.role, others: arrival.others, clock, timing, refer });
     this.#checks = { ...checks, found: () => found.check() };
@@ -306,13 +315,13 @@ export class Host {
       this.#servers.push(server);
       this.#ownServers.push(server);
     }
-    // The memory of an embedded role is the application's.
+    // An embedded role uses the application's heap, so give no advice about heap settings.
     if (ports.isEmbedded === true) return;
     const advice = youngSpaceAdvice();
     if (advice !== undefined) this.log.warn({}, advice);
   }
 
-  /** Serves other services to clients, at another address. Throws SynodError when it cannot listen. */
+  /** Opens an additional gRPC port for clients, such as that of a store. Throws SynodError if it cannot listen. */
   async serveClients(
     { port, admit }: Door,
     { rights, ...options }: Omit<ServeOptions, 'address' | 'facing' | 'log'> & { readonly rights: Rights },
@@ -327,13 +336,14 @@ export class Host {
       log: this.log,
       admit: (call) => admit(call, rights),
     });
-    // As in etcd. Liveness probes ask this, and a restart would bring no quorum back.
+    // As in etcd, this port always reports SERVING. Liveness probes use it, and a restart would not bring back a lost
+    // quorum.
     server.setServing(true);
     this.#servers.push(server);
     return server;
   }
 
-  /** Ends what `serveClients` began. Calls in progress get up to `graceMs`. */
+  /** Closes a server that `serveClients` returned. Calls in progress get up to `graceMs`. */
   async endClients(server: RunningServer, graceMs: number): Promise<void> {
     await server.close(graceMs);
     this.#servers.splice(this.#servers.indexOf(server), 1);
@@ -346,7 +356,10 @@ export class Host {
     return caller;
   }
 
-  /** A flood of calls that are refused may push 'an operation is asked for' out of the log, but not this line. */
+  /**
+   * Writes an audit line for an operator's call that took effect or may have. Audit lines are exempt from the logger's
+   * rate limit, so a flood of refused calls cannot suppress them.
+   */
   #audit(call: CallHead, caller: Caller | undefined, error: unknown): void {
     const method = call.path;
     if (!isOperation(method) || (error instanceof SynodError && error.outcome === 'none')) return;
@@ -355,8 +368,8 @@ export class Host {
   }
 
   /**
-   * To be called once the role works: asks the other members whether they reach this start, and keeps gRPC health up to date. `facts`
-   * about the role are added to its line in the log.
+   * Call this once the role is running. It starts checking that the other members can reach this process, and keeps
+   * gRPC health up to date. `facts` are added to the startup log line.
    */
   started(facts: object = {}): void {
     this.#arrival?.start();
@@ -372,7 +385,10 @@ export class Host {
     );
   }
 
-  /** Ends the process if another one with its id runs at `address`, which the list of members gives for that id. Call it after `serve`. */
+  /**
+   * Ends this process if another process with the same id runs at `address`, the listed address for that id. Call this
+   * after `serve`.
+   */
   checkOwnAddress(role: MemberRole, address: () => string | undefined): void {
     const { header, clock, timing, log } = this;
     const own = new OwnAddress({
@@ -405,7 +421,10 @@ export class Host {
     this.#timers.push(everyBeat(this.clock, ms, tick));
   }
 
-  /** Ends the process until an operator acts. Answers that were given in this tick of the event loop still leave. */
+  /**
+   * Ends the process for a reason that needs an operator. Responses produced in the current tick of the event loop are
+   * still sent.
+   */
   refuse(reason: string): void {
     setImmediate(() => {
       const answered = Promise.all(this.#servers.map((each) => each.close(LAST_ANSWERS_MS)));
@@ -416,8 +435,8 @@ export class Host {
   }
 
   /**
-   * Ends the role and then everything around it. After a failed start it ends what was started. A step that fails does not keep the
-   * others from being done; afterwards its error is thrown.
+   * Stops the role and then the host's own services. It also works after a failed start. If a step fails, the remaining
+   * steps still run, and the first error is thrown at the end.
    */
   async stop({ drain, callsMs, close }: RoleEnd): Promise<void> {
     this.#isStopping = true;
@@ -496,7 +515,7 @@ export function exposeLoad(
   );
 }
 
-/** Without those that are divided up entirely. */
+/** Returns the shares of the memory budget, except those whose bytes are all given to sub-shares. */
 function sharesOf(memory: Memory): Budget[] {
   return memory.all.shares.filter(({ max }) => max > 0);
 }

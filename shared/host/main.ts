@@ -1,4 +1,7 @@
-/** How every role's program starts: its `grpc/program.ts` names the settings and the role, and the rest is here. */
+/**
+ * The startup code that all roles share. Each role's `grpc/program.ts` supplies only its settings and its `start`
+ * function.
+ */
 import type { z } from 'zod';
 import { packageFile } from '../process/package-files.ts';
 import { SynodError, messageOf } from '../base/errors.ts';
@@ -16,7 +19,7 @@ import { queueDirectWrites, standardError, standardOutput } from '../process/tel
 
 type RoleSettings = z.ZodObject<typeof commonSettings>;
 
-/** A role as a program. */
+/** What is needed to run a role from the command line. */
 export interface RoleProgram<S extends RoleSettings = RoleSettings> {
   readonly role: 'acceptor' | 'proposer' | 'learner';
   /** One sentence for `--help`. */
@@ -25,7 +28,7 @@ export interface RoleProgram<S extends RoleSettings = RoleSettings> {
   start(config: z.output<S>, ports: RolePorts): Promise<RunningRole>;
 }
 
-/** A program, and the configuration that its settings have read. */
+/** A role's program together with its parsed settings. */
 export interface ConfiguredRole extends Configured<z.output<RoleSettings>> {
   readonly program: RoleProgram;
 }
@@ -36,8 +39,8 @@ export function runRole(program: RoleProgram): void {
 }
 
 /**
- * Starts the roles, and stops them one after the other when the process is asked to end. If one fails or refuses to
- * run, the process ends with all of them.
+ * Starts the roles in this process, and stops them in order on SIGTERM or SIGINT. If one role fails or refuses to run,
+ * the whole process exits.
  */
 export function runRoles(read: () => readonly ConfiguredRole[]): void {
   tuneEngine();
@@ -52,7 +55,8 @@ export function runRoles(read: () => readonly ConfiguredRole[]): void {
     });
     lifecycle.install();
     const starts = roles.map(async ({ program, config, shown, warnings, log }) => {
-      // The steps have the order of the roles, whichever starts first. A start is not waited for.
+      // Register the stop step before starting, so that the roles stop in list order whichever starts first. A shutdown
+      // does not wait for a role that is still starting.
       let stop = (): Promise<void> => Promise.resolve();
       lifecycle.onStop(program.role, () => stop());
       for (const warning of warnings) log.warn({}, warning);
@@ -79,7 +83,10 @@ function logOf(role: string, config: ConfiguredRole['config']): Log {
 
 export type Configured<T> = Extract<Loaded<T>, { kind: 'config' }>;
 
-/** Loads the configuration from this process's arguments and environment; prints help or every fault, and exits, when it must. */
+/**
+ * Loads the configuration from this process's arguments and environment. For `--help` or invalid settings, it prints
+ * the help or all errors and exits.
+ */
 export function configure<S extends z.ZodObject>(schema: S, name: string, summary: string): Configured<z.output<S>> {
   try {
     const loaded = loadConfig(schema, { name, summary, argv: process.argv.slice(2), env: process.env });
@@ -92,7 +99,10 @@ export function configure<S extends z.ZodObject>(schema: S, name: string, summar
   }
 }
 
-/** What a role's ports need to serve gRPC reflection, where its configuration asks for that. */
+/**
+ * Returns the `RolePorts` field that turns gRPC reflection on. By default, reflection is on only for a loopback
+ * address.
+ */
 export function reflection(config: Pick<ConfiguredRole['config'], 'reflection' | 'listen'>): {
   readonly reflectionFile?: string;
 } {
@@ -101,12 +111,16 @@ export function reflection(config: Pick<ConfiguredRole['config'], 'reflection' |
     : {};
 }
 
-/** What a later start may not meet again. */
+/** Error codes of transient failures, after which a restart may succeed. */
 const MAY_PASS: readonly string[] = ['UNAVAILABLE', 'RESOURCE_EXHAUSTED', 'INTERNAL'];
 
-/** Runs a role's start. An error that is written for people ends the process with its text, another with its stack. */
+/**
+ * Runs a program's startup function, and exits if it fails. A SynodError is printed as its message, any other error
+ * with its stack.
+ */
 export function runMain(main: () => Promise<void>): void {
-  // Node's warnings and modules of state machines print directly. From here on, a write that fails or stalls stops nothing.
+  // Node's warnings and users' state machines write directly to stdout and stderr. Queue those writes, so that a failed
+  // or stalled one cannot stop the process.
   queueDirectWrites();
   const onIdle = (): void => {
     end(

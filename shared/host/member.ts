@@ -1,8 +1,9 @@
 /**
- * Another member of the cluster, as this process sees it: its address, connections to it, when it last answered, and why it does not.
+ * This process's view of another member of the cluster: its address, the connections to it, when it last responded, and
+ * its last error.
  *
- * A stream to a member begins with a hello, and the member answers with a welcome that names it. If another member answers, the
- * address is wrong, and its messages count for nothing.
+ * A stream to a member begins with a hello, and the member responds with a welcome that contains its role and id. If a
+ * different member responds, the address is wrong, and the messages on that stream are ignored.
  */
 import { SynodError, messageOf } from '../base/errors.ts';
 import type { Clock } from '../base/clock.ts';
@@ -29,7 +30,7 @@ import type { Timing } from '../base/timing.ts';
 export type { MemberRole } from '../rpc/membership.ts';
 
 export interface MemberPorts {
-  /** This process. */
+  /** The identity of this process. */
   readonly header: Header;
   readonly log: Log;
   readonly clock: Clock;
@@ -38,7 +39,7 @@ export interface MemberPorts {
   readonly membership: Membership;
 }
 
-/** What a process of another role or cluster answers. */
+/** Error codes that suggest that a process of another role or cluster is at the member's address. */
 const OF_OTHERS = new Set(['FAILED_PRECONDITION', 'PERMISSION_DENIED', 'UNAUTHENTICATED', 'UNIMPLEMENTED']);
 
 export class Member {
@@ -52,7 +53,7 @@ export class Member {
   #heardAt: number | undefined;
   #roundTripUs: number | undefined;
   #trouble: string | undefined = 'not connected yet';
-  /** The failure that the log names; undefined while it names none. */
+  /** The code of the last failure that was logged, so that it is not logged again. Undefined while the member works. */
   #logged: SynodError['code'] | undefined;
   #renewedAt = -Infinity;
   #isClosed = false;
@@ -66,7 +67,7 @@ export class Member {
     this.connection = this.connect();
   }
 
-  /** Makes another connection, for messages that must not wait behind those of the first. It ends with the member. */
+  /** Opens another connection, for messages that must not queue behind those on the first. `close` closes it too. */
   connect(): Channel {
     const connection = new Channel(this.address, {
       fromStatus: errorReader(this.address, this.role),
@@ -78,44 +79,50 @@ export class Member {
     return connection;
   }
 
-  /** A stream that is opened again whenever it breaks. It begins with `start`. */
+  /** Creates a stream that reopens itself whenever it breaks. Call its `start` to open it. */
   stream<Message, Req, Res, Frame>(
     options: MemberStreamOptions<Message, Req, Res, Frame>,
   ): MemberStream<Message, Req, Res, Frame> {
     return new MemberStream(this, this.#ports, options);
   }
 
-  /** Milliseconds since its last message; undefined before the first. */
+  /** Milliseconds since the last message from the member. Undefined before the first one. */
   get heardMsAgo(): number | undefined {
     return this.#heardAt === undefined ? undefined : Math.max(0, this.#ports.clock.now() - this.#heardAt);
   }
 
-  /** It has sent nothing for so long, not even an answer to a heartbeat. */
+  /**
+   * Whether the member has sent nothing for `ms` milliseconds, not even a heartbeat reply. False before its first
+   * message.
+   */
   isUnreachableFor(ms: number): boolean {
     return (this.heardMsAgo ?? 0) >= ms;
   }
 
-  /** Why it cannot be used; undefined if nothing is wrong. */
+  /** Why the member cannot be used at present. Undefined if nothing is wrong. */
   get trouble(): string | undefined {
     return this.#trouble;
   }
 
-  /** To be called for each message from the member. */
+  /** Call this for each message received from the member. */
   heard(): void {
     this.#heardAt = this.#ports.clock.now();
   }
 
-  /** A frame that an acceptor sends back. */
+  /**
+   * Returns a heartbeat frame with the current time in microseconds. An acceptor echoes it, which gives the round-trip
+   * time.
+   */
   pulse(): Buffer {
     return encodePulse(Math.max(1, Math.round(this.#ports.clock.now() * 1_000)));
   }
 
-  /** What was sent at this time has been answered. */
+  /** Records the round-trip time of a message that was sent at `sentAt` and has just been answered. */
   answered(sentAt: number): void {
     this.#roundTripUs = Math.max(0, Math.round((this.#ports.clock.now() - sentAt) * 1_000));
   }
 
-  /** The member answered as it should. */
+  /** Records that the member responded correctly, and logs the recovery if a failure was logged before. */
   works(): void {
     this.#trouble = undefined;
     if (this.#logged === undefined) return;
@@ -123,13 +130,16 @@ export class Member {
     this.#ports.log.info(this.#who, `connected to ${this.#name}`);
   }
 
-  /** A stream ended that had worked. Most are opened again at once, so the log hears of it only if that fails. */
+  /** Records the end of a stream that had worked. This is not logged, because most streams reopen immediately. */
   lost({ message }: SynodError): void {
     this.#roundTripUs = undefined;
     this.#trouble = message;
   }
 
-  /** The member cannot be used. The log gets each kind of failure once; a refusal points to a wrong setting. */
+  /**
+   * Records that the member cannot be used. Repeats of the same error code are not logged. A refusal is logged as an
+   * error, because it points to a wrong setting.
+   */
   fails({ code, message }: SynodError): void {
     this.#trouble = message;
     if (this.#logged === code || this.#isClosed) return;
@@ -139,8 +149,9 @@ export class Member {
   }
 
   /**
-   * A single call failed. The name is looked up again if the connection is stuck; and now and then if it stands and the call was
-   * refused, because somebody else may have the address that the member had.
+   * Call this after a failed unary call. It resolves the name again and reconnects if the connection is stuck. It also
+   * does so, at most once per `callMs`, if the call was refused, because another process may have taken over the
+   * member's old address.
    */
   lookAgain(error: unknown): void {
     const now = this.#ports.clock.now();
@@ -151,7 +162,7 @@ export class Member {
     } else this.connection.renewIfStuck();
   }
 
-  /** The error for a call at this member's address that another member answered. */
+  /** Returns the error to report when a different member (`from`) responds at this member's address. */
   wrongAddress(from: Pick<Header, 'role' | 'id'>): SynodError {
     return new SynodError(
       'FAILED_PRECONDITION',
@@ -159,7 +170,7 @@ export class Member {
     );
   }
 
-  /** The row of `Status.links`. */
+  /** Returns this member's entry in `Status.links`. */
   link(connected: boolean, queuedBytes = 0): Link {
     const { heardMsAgo } = this;
     return {
@@ -173,7 +184,7 @@ export class Member {
     };
   }
 
-  /** The member's own `Status`, for `Arrival`. */
+  /** Returns a handle with which discovery can call this member's `Status`. */
   asked(header: Header = this.#ports.header): Asked {
     return { role: this.role, id: this.id, status: (timeoutMs) => this.#status(header, timeoutMs) };
   }
@@ -210,19 +221,21 @@ export interface MemberStreamOptions<Message, Req, Res, Frame> extends Pick<
 > {
   /** Default: the member's first connection. */
   readonly connection?: Channel;
-  /** Decodes a message. One that cannot be decoded is logged and dropped. */
+  /** Decodes a received message. If this throws, the error is logged and the message dropped. */
   readonly read: (message: Res) => Frame;
-  /** The member that a welcome names. A frame with a second welcome is dropped. */
+  /** Returns the sender's role and id if the frame is a welcome. A second welcome on the same stream is dropped. */
   readonly welcome: (frame: Frame) => Pick<Header, 'role' | 'id'> | undefined;
-  /** Why the member that sent this welcome must not count, although its role and id are right. */
+  /**
+   * An extra check of a welcome that has the right role and id. Returns an error if the member must be rejected anyway.
+   */
   readonly objection?: (frame: Frame) => SynodError | undefined;
-  /** The heartbeat of a frame. A frame that holds nothing else goes no further. */
+  /** Extracts the heartbeat from a frame. A frame that holds only a heartbeat is not passed to `onFrame`. */
   readonly pulse?: (frame: Frame) => ReturnType<typeof pulseOf>;
   readonly onPulse?: (value: number) => void;
-  /** The member sent its welcome. `onFrame` gets the same frame next. */
+  /** Called when the member's welcome is accepted. `onFrame` gets the same frame next. */
   readonly onUp?: (frame: Frame) => void;
   readonly onFrame?: (frame: Frame) => void;
-  /** Gets every frame last that is not dropped, also one that comes before a welcome. */
+  /** Called last for every frame that is not dropped, including frames that arrive before the welcome. */
   readonly afterFrame?: (frame: Frame) => void;
 }
 
@@ -246,7 +259,7 @@ export class MemberStream<Message, Req, Res, Frame> {
       ...options,
       clock,
       timing,
-      // The stream can be used once the member has sent its welcome.
+      // An open transport is not enough: `onUp` is called only when the member's welcome arrives.
       onUp: () => undefined,
       onDown: (reason, refused) => {
         this.#onDown(reason, refused);
@@ -260,7 +273,7 @@ export class MemberStream<Message, Req, Res, Frame> {
     });
   }
 
-  /** The right member answers on this stream. */
+  /** Whether the stream is open and the expected member has sent its welcome. */
   get up(): boolean {
     return this.#isWelcome && this.#stream.up;
   }
@@ -278,7 +291,7 @@ export class MemberStream<Message, Req, Res, Frame> {
     return this.#isWelcome && this.#stream.send(message);
   }
 
-  /** Sends what waits, and ends the stream. */
+  /** Sends the queued messages and ends the stream. */
   close(): void {
     this.#stream.close();
   }
@@ -308,7 +321,7 @@ export class MemberStream<Message, Req, Res, Frame> {
     if (heartbeat !== undefined && heartbeat.value > 0) this.#member.answered(heartbeat.value / 1_000);
     if (heartbeat !== undefined) this.#options.onPulse?.(heartbeat.value);
     if (heartbeat?.isAlone === true) return;
-    // R14: a welcome costs work for every log, so only the first counts.
+    // R14: handling a welcome costs work for every log, so repeated welcomes are ignored.
     if (from !== undefined && this.#isWelcome) return;
     if (from !== undefined && this.#isRight(from, frame)) {
       this.#isWelcome = true;
@@ -319,7 +332,10 @@ export class MemberStream<Message, Req, Res, Frame> {
     this.#options.afterFrame?.(frame);
   }
 
-  /** R9, R11: votes and digests count by member, so one member must not count as two. */
+  /**
+   * R9, R11: rejects the stream unless the welcome is from the expected member. Votes and digests are counted per
+   * member, so one member that answers at two addresses must not be counted twice.
+   */
   #isRight(from: Pick<Header, 'role' | 'id'>, frame: Frame): boolean {
     const { role, id } = this.#member;
     const isMeant = from.role === role && from.id === id;
@@ -331,7 +347,8 @@ export class MemberStream<Message, Req, Res, Frame> {
   #reject(why: SynodError): void {
     this.#isWelcome = false;
     this.#member.fails(why);
-    // The member at this address may keep one stream per caller: this one would end the stream that is meant for it.
+    // Drop this stream. The member that really is at this address may allow only one stream per caller, so this stream
+    // would displace our proper stream to it.
     this.#stream.startElsewhere();
   }
 }

@@ -1,4 +1,7 @@
-/** Before a change of the acceptors (R17): whether a proposer or a learner reaches a new one, in the way that it would afterwards. */
+/**
+ * R17: before the set of acceptors changes, checks that a proposer or learner can reach a new acceptor, using the
+ * address and credentials that it would use afterwards.
+ */
 import { messageOf, SynodError } from '../base/errors.ts';
 import { addressesOf } from '../membership/configuration.ts';
 import { readMember } from '../wire/codec/configuration.ts';
@@ -8,15 +11,20 @@ import { Member } from './member.ts';
 import type { MemberPorts } from './member.ts';
 import { DEFAULT_TIMING } from '../base/timing.ts';
 
-/** R14: each trial has a connection of its own. A change needs one for each new acceptor. */
+/**
+ * R14: maximum number of concurrent probes, since each opens a connection. A change needs one probe for each new
+ * acceptor.
+ */
 const TRIALS_MAX = 32;
-/** Those of each role that are under way. */
+/** The probes in progress, for each role in this process. */
 const trials = new WeakMap<MemberPorts, Set<Member>>();
 
 /**
- * `trouble` is empty if the acceptor answers on its disk. `listed`: the acceptors in the settings. `timeoutMs`: that of the caller, who
- * needs a part of it for the answer. Throws INVALID_ARGUMENT if `wire` is no member, and RESOURCE_EXHAUSTED while too many trials are
- * under way.
+ * Probes a new acceptor. The returned `trouble` is empty if the acceptor responds and has the expected disk.
+ *
+ * `listed` holds the acceptors from the settings. `timeoutMs` is the caller's timeout; the probe uses at most half of
+ * it, to leave time for the response. Throws INVALID_ARGUMENT if `wire` is not a valid member, and RESOURCE_EXHAUSTED
+ * if too many probes are in progress.
  */
 export async function reachNewcomer(
   wire: ConfigurationMember | undefined,
@@ -36,7 +44,8 @@ export async function reachNewcomer(
   trials.set(ports, underWay.add(member));
   const call = { timeoutMs: Math.min(timeoutMs / 2, 2 * (ports.timing ?? DEFAULT_TIMING).callMs) };
   try {
-    // The disk says who answers. A header would name a configuration, which a standby need not know.
+    // Identify the acceptor by its disk id, and send no header: a header names a configuration, which a standby may not
+    // know.
     const { introduction } = await member.connection.unary(AcceptorServiceService.status, { header: undefined }, call);
     const isMeant = Buffer.from(introduction?.disk ?? []).toString('hex') === newcomer.disk;
     return { trouble: isMeant ? '' : `another disk answers at ${address}` };

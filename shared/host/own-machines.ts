@@ -1,4 +1,4 @@
-/** State machines that users bring along, from a JavaScript module. */
+/** Loads user-defined state machines from a JavaScript module. */
 import { hash } from 'node:crypto';
 import { readFileSync, realpathSync } from 'node:fs';
 import { pathToFileURL } from 'node:url';
@@ -19,7 +19,10 @@ export interface LoadedMachines {
   readonly moduleHash: string;
 }
 
-/** Loads what a module exports as `machines`. Rejects with INVALID_ARGUMENT if it cannot be loaded, or has something else there. */
+/**
+ * Loads the `machines` export of a module. Rejects with INVALID_ARGUMENT if the module cannot be loaded or the export
+ * is invalid.
+ */
 export async function loadMachines(file: string | undefined): Promise<LoadedMachines> {
   if (file === undefined) return { machines: MACHINES, moduleHash: '' };
   const source = `--machines ${file}`;
@@ -40,7 +43,10 @@ function refusal(source: string, why: string): SynodError {
   return new SynodError('INVALID_ARGUMENT', `${source} ${why}: see docs/use/state-machines.md`);
 }
 
-/** Adds a user's machines to Synod's. Throws INVALID_ARGUMENT, with the name of their `source`, for one that cannot work. */
+/**
+ * Returns the built-in state machines plus the user's. Throws INVALID_ARGUMENT, naming `source`, if one of the user's
+ * is invalid.
+ */
 export function withOwnMachines(exported: unknown, source: string): ReadonlyMap<string, StateMachine> {
   const refuse = (why: string): SynodError => refusal(source, why);
   if (typeof exported !== 'object' || exported === null) throw refuse('exports no object `machines`');
@@ -52,7 +58,7 @@ export function withOwnMachines(exported: unknown, source: string): ReadonlyMap<
     const missing = METHODS.find((method) => typeof (machine as Partial<StateMachine> | null)?.[method] !== 'function');
     if (missing !== undefined) throw refuse(`has a machine "${name}" without a method ${missing}`);
     const { version = 1, definition } = machine as StateMachine & { definition?: { name?: unknown } };
-    // A typed client calls the machine by the name in its definition.
+    // A typed client calls the machine by the name in its definition, so that name must match the exported key.
     if (typeof definition?.name === 'string' && definition.name !== name)
       throw refuse(`has the machine ${JSON.stringify(definition.name)} under the name "${name}"`);
     if (!Number.isSafeInteger(version) || version < 1 || version > VERSION_MAX)

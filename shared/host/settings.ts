@@ -1,4 +1,4 @@
-/** The settings that several roles share, so that they read the same everywhere. */
+/** The settings that several roles share, defined once so that their names and help texts are the same everywhere. */
 import { messageOf } from '../base/errors.ts';
 import { ZONE_FORM, ZONE_NAME } from '../membership/member-list.ts';
 import { QUORUM_FORMS, isQuorumSetting, quorumSystem } from '../paxos/quorum/setting.ts';
@@ -25,7 +25,7 @@ import { SPIFFE_IDS, isIdForm } from '../rpc/tls/identity.ts';
 
 const file = (describe: string) => optional(text({ describe, form: 'FILE' }));
 
-/** What a role needs to show its certificate, and to know those of others. */
+/** The settings with which a role presents its own certificate and verifies those of others. */
 const tlsSettings = {
   'tls.cert': file('the certificate of this process, in PEM; with tls.key and tls.ca, it turns TLS on'),
   'tls.key': file('the private key of the certificate'),
@@ -45,10 +45,13 @@ const tlsSettings = {
   ),
 };
 
-/** The least memory budget of a role. */
+/** The smallest allowed memory budget of a role. */
 export const MEMORY_BYTES_MIN = 32 * 1024 ** 2;
 
-/** Settings of every role: spread them into the role's schema, with those of `addressBook` that it needs. */
+/**
+ * The settings of every role. Spread them into the role's schema, together with the entries of `addressBook` that the
+ * role needs.
+ */
 export const commonSettings = {
   cluster: text({
     describe: 'the id of the cluster; the same for all roles',
@@ -126,14 +129,14 @@ export const commonSettings = {
   ),
 };
 
-/** Where the others are. */
+/** The settings that give the addresses of the other members. */
 export const addressBook = {
   acceptors: endpoints({ describe: 'all acceptors of the cluster; the same ids for all roles' }),
   proposers: members({ describe: 'the proposers, or their DNS name; the list of members in the cluster decides' }),
   learners: members({ describe: 'the learners, or their DNS name; the list of members in the cluster decides' }),
 };
 
-/** How members are found whose list is `dns:…`. */
+/** The settings that control polling of DNS for member lists of the form `dns:…`. */
 export const discoverySettings = {
   'discovery.interval': duration({
     describe: 'how often DNS is queried for dns: lists',
@@ -152,7 +155,7 @@ export const discoverySettings = {
   ),
 };
 
-/** What is wrong with a quorum system for these acceptors (R7), a sentence for a person; undefined when it is safe. */
+/** R7: checks that the quorum system is safe for these acceptors. Returns an error message, or undefined if it is. */
 export function quorumFault(config: {
   readonly quorum: string;
   readonly acceptors: ReadonlyMap<number, string>;
@@ -165,13 +168,16 @@ export function quorumFault(config: {
   }
 }
 
-/** The data directory of a role that keeps something. */
+/** The `data` setting of a role that stores data on disk. */
 export const dataFolder = text({
   describe: 'the data directory of this process; created if it is missing',
   form: 'DIR',
 });
 
-/** The HTTP address of a process: as set, or its gRPC host and port + 1000 (port 0 stays 0: any free one). */
+/**
+ * Returns the HTTP address of a process: the `http` setting, or else the gRPC host with the gRPC port + 1000. Port 0
+ * (any free port) stays 0.
+ */
 export function httpAddress(config: { readonly listen: HostPort; readonly http: HostPort | undefined }): HostPort {
   if (config.http !== undefined) return config.http;
   const { host, port } = config.listen;

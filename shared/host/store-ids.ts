@@ -1,13 +1,13 @@
-/** The numbers by which etcd's API names a store and its members. */
+/** The numeric ids by which etcd's API identifies a store and its members. */
 import { createHash } from 'node:crypto';
 
-/** A number of 64 bits for a name, the same at all learners. */
+/** Hashes a name to a 64-bit id, so that every learner derives the same id. */
 export function numberOf(name: string): bigint {
-  // Not 0, which stands for none.
+  // Set the lowest bit, because an id of 0 means "none".
   return createHash('sha256').update(name).digest().readBigUInt64BE(0) | 1n;
 }
 
-/** The `cluster_id` in the answers of the store that has this log. */
+/** Returns the `cluster_id` that the store with this log puts in its responses. */
 export function storeIdOf(cluster: string, log: string): bigint {
   return numberOf(`${cluster} ${log}`);
 }

@@ -1,6 +1,7 @@
 /**
- * TraceService of a role: its tracer, and one stream for each follower. Events are collected for a moment and sent together, outside of the
- * ticks in which they happened. If a follower does not read, its queue fills up, and the role goes on.
+ * A role's TraceService: its tracer, and one stream for each follower (a client that is watching the trace). Events are
+ * collected briefly and sent in batches, outside the ticks in which they happened. If a follower stops reading, its
+ * queue fills up and events are dropped; the role is never blocked.
  */
 import { randomInt } from 'node:crypto';
 import { SynodError } from '../base/errors.ts';
@@ -42,14 +43,20 @@ type Follower = Stream<TraceServiceFollowResponse>;
 
 /** How long events are collected before they are sent. Milliseconds. */
 const GATHER_MS = 20;
-/** The same while the follower is above its budget: fewer messages, but still soon enough for readers to put events in order. */
+/**
+ * The batching delay while the follower is over its budget, in milliseconds. It gives fewer messages, but is still
+ * short enough for readers to put events in order.
+ */
 const BUSY_GATHER_MS = 100;
-/** Events in one message. */
+/** Maximum number of events in one message. */
 const FRAME_EVENTS = 256;
-/** Of an answer to Recent: the steps, and what waits. The rest of the message is for the numbers of the lasting steps. */
+/**
+ * Size limits for the `steps` and `waiting` fields of a `Recent` response. The rest of the message is left for
+ * `lasting`.
+ */
 const STEPS_BYTES_MAX = (LIMITS.messageBytesMax * 3) / 4;
 const WAITING_BYTES_MAX = LIMITS.messageBytesMax / 8;
-/** A step takes no more, besides the name of its log and its `why`. */
+/** An upper bound on the encoded size of a step, not counting its `log` and `why` strings. */
 const STEP_BYTES = 256;
 
 export class Tracing {
@@ -132,7 +139,7 @@ export class Tracing {
   }
 }
 
-/** Who answers, and when. */
+/** Returns the sender and timestamp fields of a trace response. */
 function stampOf(
   { role, id }: Header,
   nowMs: number,
@@ -141,7 +148,7 @@ function stampOf(
   return { role: writeRole(role), id, timeUs: Math.round(nowMs * 1_000), wallUs };
 }
 
-/** The first that fit, without the notes that are no events. */
+/** Encodes steps in order until `bytesMax` is reached. Notes that have no corresponding trace event are skipped. */
 function writeSteps(all: readonly Kept[], bytesMax: number): TraceStep[] {
   const steps: TraceStep[] = [];
   let bytes = 0;
@@ -165,7 +172,7 @@ class Outlet {
   readonly #self: Header;
   #cancel: (() => void) | undefined;
   #isClosed = false;
-  /** The transport is full: events stay in the queue until it has drained. */
+  /** True while the stream's send buffer is full. Events stay in the queue until it has drained. */
   #isFull = false;
 
   constructor(stream: Follower, queue: TraceQueue, clock: Clock, self: Header) {
@@ -179,7 +186,7 @@ class Outlet {
     };
   }
 
-  /** Says which role this is. The follower misses no event from now on. */
+  /** Sends an empty first message, which tells the follower this role's identity and that it is now subscribed. */
   greet(): void {
     this.#write([]);
   }
@@ -204,7 +211,7 @@ class Outlet {
     if (events.length === 0) return;
     this.#write(events.map(writeTraceEvent));
     if (this.#queue.length === 0) return;
-    // The rest follows in a later tick.
+    // Send the remaining events in a later tick, so that other work can run in between.
     this.#cancel = this.#clock.after(0, () => {
       this.#cancel = undefined;
       this.#flush();

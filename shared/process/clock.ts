@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import type { Clock, Random } from '../base/clock.ts';
 
-/** The longest time that a timer of Node can wait, 24 days. With more it ends at once. */
+/** The longest delay of a Node timer, about 24 days. A timer with a longer delay fires immediately. */
 export const TIMER_MS_MAX = 2 ** 31 - 1;
 
 /** The clock of this process: `performance.now`, which never goes back, and real timers. */
@@ -15,7 +15,7 @@ export const realClock: Clock = {
   },
 };
 
-/** The same, with timers that do not keep the process alive. */
+/** Like `realClock`, but its timers do not keep the process alive. */
 export const backgroundClock: Clock = {
   now: () => performance.now(),
   after(ms, callback) {
@@ -26,12 +26,12 @@ export const backgroundClock: Clock = {
   },
 };
 
-/** Chance for jitter and election timeouts. Nothing that must be unguessable or unique comes from here. */
+/** Randomness for jitter and election timeouts. Do not use it for values that must be unguessable or unique. */
 export const realRandom: Random = { next: () => Math.random() };
 
 /**
- * The 64 random bits that a start of a process goes by, as 16 hex digits. No two starts share them, so no two starts
- * ever share a ballot and proposers need no disk.
+ * Returns an incarnation: 64 random bits, as 16 hex digits, that identify one run of a process. Ballots include it, so
+ * a restarted proposer never reuses a ballot and needs no disk.
  */
 export function newIncarnation(): string {
   return randomBytes(8).toString('hex');

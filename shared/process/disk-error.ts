@@ -1,4 +1,4 @@
-/** What an error of a disk means, in words for whoever runs it. Everything else that was thrown keeps its own text. */
+/** Turns disk errors into messages for operators. Other errors keep their own message. */
 import { existsSync, statfsSync } from 'node:fs';
 import { constants } from 'node:os';
 import { dirname } from 'node:path';
@@ -6,24 +6,30 @@ import { messageOf, SynodError } from '../base/errors.ts';
 import { diskErrorCode, isShortage } from '../base/disk.ts';
 
 const MIB = 1024 * 1024;
-/** LMDB writes less than it was to write where a disk is full, and calls that an input or output error. */
+/**
+ * With less free space than this, EIO is reported as a full disk. LMDB returns EIO for the short write that a full disk
+ * causes.
+ */
 const FULL_BELOW_BYTES = MIB;
-/** LMDB's own number for a file that may not grow. */
+/** LMDB's error code for a file that has reached the size of its memory map. */
 const MDB_MAP_FULL = -30792;
 
 export interface Space {
-  /** Bytes. */
+  /** Free and total space, in bytes. */
   readonly free: number;
   readonly total: number;
-  /** How many more files there can be; Infinity where the file system has no such limit. */
+  /** The number of free inodes. Infinity if the file system has no such limit. */
   readonly files: number;
 }
 
-/** The space of the file system that holds a folder, or will hold it; undefined where the system does not tell. */
+/**
+ * Returns the space of the file system that holds a directory, or will hold it once it is created. Returns undefined if
+ * that cannot be determined.
+ */
 export function spaceIn(folder: string): Space | undefined {
   try {
     const { bavail, blocks, bsize, files, ffree } = statfsSync(folder);
-    // A file system that does not count its blocks is not full.
+    // Some file systems report zero blocks. That means "unknown", not "full".
     if (blocks === 0) return undefined;
     return { free: bavail * bsize, total: blocks * bsize, files: files === 0 ? Infinity : ffree };
   } catch {
@@ -32,10 +38,13 @@ export function spaceIn(folder: string): Space | undefined {
   }
 }
 
-/** Files that a journal or a store may need at once. With fewer, a full disk lacks room for files, not for bytes. */
+/**
+ * The number of new files that a journal or store may need at once. With fewer free inodes, ENOSPC is blamed on inodes
+ * instead of bytes.
+ */
 const FILES_MIN = 4;
 
-/** That the disk of a folder is full, and how much of it is free. */
+/** Returns the message for a full disk, including how much space or how many inodes are left. */
 export function fullText(folder: string): string {
   const space = spaceIn(folder);
   if (space !== undefined && space.files < FILES_MIN && space.free >= FULL_BELOW_BYTES)
@@ -51,8 +60,9 @@ export function spaceText(folder: string): string {
 }
 
 /**
- * Why a start cannot use its data directory. A shortage, a read-only file system or an error of the disk may pass, so
- * another start can help (RESOURCE_EXHAUSTED, UNAVAILABLE); anything else needs a person (FAILED_PRECONDITION).
+ * Returns the error for a data directory that cannot be used at startup. A resource shortage (RESOURCE_EXHAUSTED), a
+ * read-only file system or an I/O error (UNAVAILABLE) may be transient, so a restart can help. Anything else needs an
+ * operator (FAILED_PRECONDITION).
  */
 export function folderError(what: string, error: unknown, folder: string): SynodError {
   const passes = ['EROFS', 'EIO'].includes(diskErrorCode(error)) ? 'UNAVAILABLE' : 'FAILED_PRECONDITION';
@@ -60,7 +70,7 @@ export function folderError(what: string, error: unknown, folder: string): Synod
   return new SynodError(code, `${what}: ${diskErrorText(error, folder)}`, 'none', error);
 }
 
-/** The text of an error that came up while a folder was written. */
+/** Returns the message for an error that occurred while writing to a directory. */
 export function diskErrorText(error: unknown, folder: string): string {
   switch (nameOf(error)) {
     case 'ENOSPC':
@@ -87,8 +97,8 @@ export function diskErrorText(error: unknown, folder: string): string {
 }
 
 /**
- * The same error, with its code, and with that text. `path`: of the file, which the system does not name in calls with
- * a descriptor.
+ * Wraps an error in one with the same code and the message from `diskErrorText`. `path` is added to the message,
+ * because errors from calls on a file descriptor do not name the file.
  */
 export function explained(error: unknown, folder: string, path = folder): Error {
   const text = diskErrorText(error, folder);
@@ -96,7 +106,7 @@ export function explained(error: unknown, folder: string, path = folder): Error 
   return Object.assign(new Error(message, { cause: error }), { code: diskErrorCode(error) });
 }
 
-/** The name of an error's code; LMDB gives the number. */
+/** Returns an error's code as a name such as `ENOSPC`. LMDB's errors have numeric codes. */
 function nameOf(error: unknown): string {
   const { code } = (typeof error === 'object' && error !== null ? error : {}) as { readonly code?: unknown };
   if (typeof code === 'string') return code;

@@ -1,4 +1,4 @@
-/** The disk of a journal as a folder of real files. Files are 0600, the folder 0700. */
+/** Implements the journal's `Disk` with real files in one directory. Files have mode 0600, and the directory 0700. */
 import * as fs from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { promisify } from 'node:util';
@@ -9,8 +9,7 @@ import { makeFolder } from './files.ts';
 import { surroundings, whyUnsafe } from './volume.ts';
 
 /**
- * A write and its fdatasync are the hot path of an acceptor, and calls with a descriptor cost less than those of a
- * `FileHandle`.
+ * These use raw file descriptors, which cost less than a `FileHandle`. Write and fdatasync are an acceptor's hot path.
  */
 const calls = {
   open: promisify(fs.open),
@@ -30,20 +29,21 @@ const FLAGS: Record<OpenMode, number> = {
 };
 
 /**
- * Up to so many bytes are written at once, and synced at once while syncs take less than `QUICK_SYNC_MS` on average.
- * Handing them to a thread would cost about as much again. On a slower disk, the process must go on hearing meanwhile.
+ * Writes up to this size are done synchronously, and so are their syncs while syncs average less than `QUICK_SYNC_MS`.
+ * Using the thread pool would about double their cost. On a slower disk, syncs do use the pool, so that the process can
+ * keep receiving messages.
  */
 const AT_ONCE_BYTES = 256 * 1024;
 const QUICK_SYNC_MS = 2;
 
 /**
- * Opens a data directory, creating it (0700) where it is missing. Rejects with FAILED_PRECONDITION for what is no folder,
- * or is open to other users (`whyUnsafe`).
+ * Opens a data directory, and creates it with mode 0700 if it is missing. Rejects with FAILED_PRECONDITION if the path
+ * is not a directory, or if other users can write to it (see `whyUnsafe`).
  */
 export async function openFolder(path: string): Promise<Disk & { close(): Promise<void> }> {
   const folder = resolve(path);
   try {
-    // Every folder that was made is a name in the one above, and must survive a crash like the files in it.
+    // Sync the parent of each new directory, so that the directory survives a crash just as the files in it do.
     for (const made of makeFolder(folder)) await syncPath(dirname(made));
   } catch (error) {
     throw folderError(`the data directory ${folder} cannot be made`, error, dirname(folder));
@@ -52,7 +52,10 @@ export async function openFolder(path: string): Promise<Disk & { close(): Promis
   return new FolderDisk(folder);
 }
 
-/** Opens an existing folder for reading alone (`synodctl journal`); nothing is created or checked. */
+/**
+ * Opens an existing directory for reading, as `synodctl journal` does. Nothing is created, and permissions are not
+ * checked.
+ */
 export function readFolder(path: string): Disk {
   return new FolderDisk(resolve(path));
 }
@@ -77,8 +80,8 @@ async function syncPath(path: string): Promise<void> {
 class FolderDisk implements Disk {
   readonly #folder: string;
   /**
-   * The folder's descriptor, opened before the first file that is written, and kept until `close`: when no more files
-   * can be opened, what was begun can still be given its name.
+   * The directory's descriptor, for fsync. It is opened before the first file is written and stays open until `close`,
+   * so that a new file's name can still be made durable when the process has run out of descriptors.
    */
   #names: Promise<number> | undefined;
 
@@ -121,7 +124,7 @@ class FolderDisk implements Disk {
     }
   }
 
-  /** Gives the folder's descriptor back. Files are closed by those who opened them. */
+  /** Closes the directory's descriptor. Callers must close the files that they opened. */
   async close(): Promise<void> {
     const names = this.#names;
     this.#names = undefined;
@@ -138,11 +141,14 @@ class FolderDisk implements Disk {
 }
 
 class FolderFile implements DiskFile {
-  /** Undefined once it is closed: the system gives the number to the next file or socket. */
+  /** Undefined after `close`, because the kernel reuses the number for the next file or socket. */
   #descriptor: number | undefined;
   readonly #path: string;
   #unsyncedBytes = 0;
-  /** The mean time of recent small syncs. A file counts as slow until it has shown otherwise. Milliseconds. */
+  /**
+   * The moving average of the time of small syncs, in milliseconds. It starts high, so a file counts as slow until
+   * measured.
+   */
   #syncMs = 2 * QUICK_SYNC_MS;
 
   constructor(fd: number, path: string) {
@@ -165,7 +171,7 @@ class FolderFile implements DiskFile {
   }
 
   async read(offset: number, length: number): Promise<Uint8Array> {
-    // Not from Node's shared pool: what a reader keeps must pin nothing else.
+    // Avoid Node's shared buffer pool: a reader that keeps these bytes would keep the whole pool in memory.
     const bytes = new Uint8Array(Buffer.allocUnsafeSlow(length).buffer);
     let filled = 0;
     while (filled < length) {
@@ -181,7 +187,7 @@ class FolderFile implements DiskFile {
   async write(offset: number, bytes: Uint8Array): Promise<void> {
     this.#unsyncedBytes += bytes.length;
     try {
-      // A write may be short, on a full disk above all; the call behind a short one says why.
+      // A write can be short, especially on a full disk. The next write then fails with the actual error.
       for (let written = 0; written < bytes.length;) {
         const rest = bytes.length - written;
         const n =

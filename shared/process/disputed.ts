@@ -1,16 +1,16 @@
 /**
- * The logs that a learner has stopped because their digests differ (R11). A restore has nobody to compare with, and a
- * start may have nobody.
+ * R11: the file in which a learner records the logs that it stopped because its digest differs from other learners'.
+ * The list is on disk because a restore, and sometimes a restart, has no other learner to compare with.
  */
 import type { ListKind } from './kept-list.ts';
 
-/** Digests in hex: this learner's, and those of the others by their ids. */
+/** The differing digests in hex: this learner's, and those of the other learners by id. */
 export interface DisputedDigests {
   readonly mine: string;
   readonly theirs: readonly (readonly [learner: number, digest: string])[];
 }
 
-/** Without `digests`, the log goes on, but no other learner has agreed with it yet. */
+/** One disputed log. If `digests` is absent, the log is running, but no other learner has confirmed its digest yet. */
 export type Disputed = readonly [log: string, slot: number, digests?: DisputedDigests];
 
 export const DISPUTED: ListKind<Disputed> = {

@@ -1,6 +1,6 @@
 /**
- * Files and folders by their paths. Above all, the one way to replace a file: a crash or a loss of power leaves the old
- * or the new.
+ * Helpers for files and directories. The main one is atomic replacement: after a crash or power loss, a replaced file
+ * has either its old or its new content.
  */
 import {
   chmodSync,
@@ -27,14 +27,14 @@ import type { Stats } from 'node:fs';
 import { SynodError } from '../base/errors.ts';
 import { INCOMPLETE } from '../journal/index.ts';
 
-/** Whether something has this name. Throws if the system cannot tell, where `existsSync` would say no. */
+/** Whether the path exists. Unlike `existsSync`, this throws if the check fails, for example for lack of permission. */
 export function isThere(path: string): boolean {
   return lstatSync(path, { throwIfNoEntry: false }) !== undefined;
 }
 
 /**
- * The device and number of a file's inode; undefined if there is no file. A snapshot of a file system has the same
- * numbers on another device.
+ * Returns a file's device and inode number, or undefined if there is no such file. The device is included because a
+ * file system snapshot has the same inode numbers.
  */
 export function inodeOf(path: string): string | undefined {
   const found = statSync(path, { bigint: true, throwIfNoEntry: false });
@@ -53,18 +53,21 @@ export function removeFile(path: string): void {
 export interface NewFile {
   readonly path: string;
   readonly content: string | Uint8Array;
-  /** Default: only its owner reads it. */
+  /** The file's permissions. Default 0600. */
   readonly mode?: number;
-  /** If it replaces a file, it gets that one's owner and mode, so that whoever could read the old one can read it. */
+  /** If true and the file already exists, the new file gets its owner and mode, so that the same users can read it. */
   readonly inherits?: boolean;
 }
 
-/** Writes a file that only its owner reads, in the place of the one that was there. It is durable when this returns. */
+/** Atomically creates or replaces a file with mode 0600. The file is durable when this returns. */
 export function replaceFile(path: string, content: string | Uint8Array): void {
   replaceFiles([{ path, content }]);
 }
 
-/** The same for several. All drafts are complete before the first takes its place, so a full disk replaces none. */
+/**
+ * Like `replaceFile`, for several files. All temporary files are written before the first rename, so a full disk
+ * replaces none.
+ */
 export function replaceFiles(files: readonly NewFile[]): void {
   try {
     for (const file of files) writeDraft(file);
@@ -77,8 +80,8 @@ export function replaceFiles(files: readonly NewFile[]): void {
 }
 
 /**
- * The same without blocking the thread, for a role that serves or a file that is written in pieces. Resolves as `write`
- * does.
+ * An asynchronous `replaceFile`, for a role that is serving or a file that is written in pieces. Resolves to the result
+ * of `write`.
  */
 export async function replaceFileWith<T>(
   path: string,
@@ -86,7 +89,7 @@ export async function replaceFileWith<T>(
   draft = draftOf(path),
 ): Promise<T> {
   await rm(draft, { force: true });
-  // Append mode makes writes start at the beginning again after `truncate`.
+  // Use append mode, so that writes start at the beginning again if `write` truncates the file.
   const file = await open(draft, 'ax', 0o600);
   let result: T;
   try {
@@ -97,7 +100,8 @@ export async function replaceFileWith<T>(
     await file.close();
     await rm(draft, { force: true });
   }
-  // Some shares and folders cannot be synced, and the file is whole: only a bad disk counts.
+  // Some directories, such as network shares, cannot be synced. The file itself is complete, so fail only on a real I/O
+  // error.
   const folder = await open(dirname(path)).catch(() => undefined);
   try {
     await folder?.sync();
@@ -115,7 +119,7 @@ function draftOf(path: string): string {
 
 function writeDraft({ path, content, mode = 0o600, inherits = false }: NewFile): void {
   const draft = draftOf(path);
-  // One that a crash has left may have another mode.
+  // Remove a temporary file left by a crash, because it may have a different mode.
   removeFile(draft);
   writeFileSync(draft, content, { flag: 'wx', mode, flush: true });
   const old = inherits ? statSync(path, { throwIfNoEntry: false }) : undefined;
@@ -125,7 +129,7 @@ function writeDraft({ path, content, mode = 0o600, inherits = false }: NewFile):
   chmodSync(draft, old.mode & 0o777);
 }
 
-/** Makes the names in a folder durable. */
+/** Syncs a directory, which makes the creation, renaming and removal of its files durable. */
 export function syncFolder(path: string): void {
   const folder = openSync(path, 'r');
   try {
@@ -136,8 +140,8 @@ export function syncFolder(path: string): void {
 }
 
 /**
- * Makes a folder, after those above it that are missing, and returns what it made, uppermost first. Throws the error of
- * the system. Node's own `recursive` names only the uppermost, and each new folder needs a sync of its own.
+ * Creates a directory and its missing parents, and returns the created paths, outermost first. The caller needs them
+ * all to sync each one; Node's `recursive` option returns only the outermost. Throws the system's errors.
  */
 export function makeFolder(path: string, mode = 0o700): readonly string[] {
   const folder = resolve(path);
@@ -147,7 +151,7 @@ export function makeFolder(path: string, mode = 0o700): readonly string[] {
   try {
     mkdirSync(folder, { mode });
   } catch (error) {
-    // Another process may have made it meanwhile.
+    // Another process may have created the directory in the meantime.
     if (!isFolder(folder)) throw error;
     return made;
   }
@@ -159,8 +163,8 @@ function isFolder(path: string): boolean {
 }
 
 /**
- * Whether the folder of a member is there, and holds more than a lock and what systems leave in folders. Throws the
- * errors of the system.
+ * Whether a member's data directory exists and contains anything besides lock sockets and system entries such as
+ * `lost+found`. Throws the system's errors.
  */
 export function holdsData(folder: string): boolean {
   return (
@@ -170,25 +174,27 @@ export function holdsData(folder: string): boolean {
 }
 
 /**
- * Gives a file that root has just made to the owner of another one, so that `sudo synodctl` does not keep a role out.
+ * If this process runs as root, changes the owner of a new file to `uid` and `gid`. Otherwise `sudo synodctl` would
+ * leave files that the role cannot open.
  */
 export function giveToOwner(file: string, { uid, gid }: Pick<Stats, 'uid' | 'gid'>): void {
   try {
     if (process.getuid?.() === 0 && uid !== 0) lchownSync(file, uid, gid);
   } catch {
-    // In a container, root may lack this right.
+    // In a container, even root may lack the capability to change owners.
   }
 }
 
 /**
- * A restore marks the data directory of each member until all of them are complete. After kill -9 or a loss of power,
- * they could otherwise start as a cluster that lacks logs, or gives fencing tokens again.
+ * Whether a data directory has the marker of an unfinished restore. A restore marks every member's directory until all
+ * are complete. Otherwise, after kill -9 or a power loss, the members could start as a cluster that lacks logs or
+ * reissues fencing tokens.
  */
 export function isIncomplete(folder: string): boolean {
   return existsSync(join(folder, INCOMPLETE));
 }
 
-/** Throws FAILED_PRECONDITION if the folder of a member is marked. */
+/** Throws FAILED_PRECONDITION if a member's data directory belongs to an unfinished restore. */
 export function requireComplete(folder: string): void {
   if (isIncomplete(folder))
     throw new SynodError(

@@ -1,12 +1,12 @@
 /**
- * One process per data directory. Node has no file locks, so a process holds a folder by listening on a unix socket inside
- * it: the kernel closes it however the process ends, kill -9 included, and it is seen by every container that mounts
- * the folder on this host.
+ * Ensures that only one process uses a data directory. Node has no file locks, so the lock is a listening unix socket
+ * inside the directory. The kernel closes it however the process ends, even on kill -9, and every container on this
+ * host that mounts the directory can see it.
  *
- * Each process binds a name of its own, then looks at all other names. A socket that takes a connection is a living
- * owner, and the one who looks gives up. Both of two that start at once may give up; never do both go on, because each
- * listens before it looks. A socket that refuses is a dead owner's, or not yet listening; it is removed, so each checks
- * after listening that its own name is still there.
+ * Each process listens on a socket with a random name, then tries to connect to all other lock sockets. If one accepts,
+ * its owner is alive, and this process gives up. Two processes that start together may both give up, but never both
+ * continue, because each listens before it checks. A socket that refuses the connection is removed: its owner is dead
+ * or not listening yet. To catch the second case, each process finally checks that its own socket still exists.
  */
 import { randomBytes } from 'node:crypto';
 import * as fs from 'node:fs';
@@ -19,17 +19,16 @@ import { folderError } from './disk-error.ts';
 import { watchFile } from './watched.ts';
 
 export interface FolderLock {
-  /** Lets the folder go. */
   release(): Promise<void>;
 }
 
 const NAME = /^lock\.[0-9a-f]+\.sock$/;
-/** A socket's address holds about a hundred bytes, on every system. */
+/** The path of a unix socket is limited to a little over 100 bytes on every operating system. */
 const ADDRESS_BYTES_MAX = 100;
 
 /**
- * Takes a folder for this process. Rejects with FAILED_PRECONDITION while another one holds it. `onLost`: the socket is
- * gone, so another process could take the folder, and this one must end.
+ * Locks a directory for this process. Rejects with FAILED_PRECONDITION if another process holds the lock. `onLost` is
+ * called if the socket file is removed later; this process must then exit, because another one could take the lock.
  */
 export async function lockFolder(path: string, onLost?: (reason: string) => void): Promise<FolderLock> {
   const folder = resolve(path);
@@ -52,8 +51,8 @@ export async function lockFolder(path: string, onLost?: (reason: string) => void
 }
 
 /**
- * As `lockFolder`, for one who only reads. A folder that is mounted read-only takes no lock: it is refused while a
- * process holds it, but nothing keeps one from starting there through another mount.
+ * Like `lockDirectory`, for a caller that only reads. A directory on a read-only mount cannot be locked. In that case
+ * this only checks that no process holds the lock now; one could still start later through another mount.
  */
 export async function lockToRead(path: string): Promise<FolderLock> {
   try {
@@ -65,7 +64,7 @@ export async function lockToRead(path: string): Promise<FolderLock> {
   return { release: () => Promise.resolve() };
 }
 
-/** Rejects with a HeldError while a process holds the folder. It changes nothing. */
+/** Rejects with a HeldError if a process holds the directory's lock. Changes nothing on disk. */
 export async function requireUnlocked(path: string): Promise<void> {
   const folder = resolve(path);
   const fd = fs.openSync(folder, 'r');
@@ -81,7 +80,7 @@ interface Socket {
   readonly server: net.Server;
 }
 
-/** Listens in the folder under a new name, unless somebody else does. */
+/** Takes the lock by listening on a new socket in the directory. Rejects if another process holds the lock. */
 async function take(folder: string, fd: number): Promise<Socket> {
   const name = `lock.${randomBytes(6).toString('hex')}.sock`;
   const address = (of: string): string => socketAddress(folder, fd, of);
@@ -89,24 +88,25 @@ async function take(folder: string, fd: number): Promise<Socket> {
   try {
     await listen(server, address(name));
     fs.chmodSync(join(folder, name), 0o600);
-    // The folder's owner cannot connect to a socket of root, to find it dead.
+    // If root owned the socket, the directory's owner could not connect to it later to find out that it is stale.
     giveToOwner(join(folder, name), fs.fstatSync(fd));
     await refuseIfHeld(folder, name, address);
     fs.lstatSync(join(folder, name));
   } catch (error) {
     await close(server);
     if (error instanceof SynodError) throw error;
-    // Somebody who looked between our bind and our listen has taken us for dead.
+    // Another process checked our socket between bind and listen, took it for stale, and removed it.
     if (diskErrorCode(error) === 'ENOENT' && isThere(folder)) throw new HeldError(folder);
     throw folderError(`the data directory ${folder} cannot be locked`, error, folder);
   }
-  // The lock alone keeps no process alive.
+  // The lock must not keep the process alive.
   server.unref();
   return { name, server };
 }
 
 /**
- * The address of a socket in the folder. Long paths go through the folder's descriptor, where the system offers that.
+ * Returns the address of a socket in the directory. A path that is too long is shortened through `/proc/self/fd`, if
+ * that exists.
  */
 function socketAddress(folder: string, fd: number, name: string): string {
   const path = join(folder, name);
@@ -119,7 +119,10 @@ function socketAddress(folder: string, fd: number, name: string): string {
   );
 }
 
-/** `own`: the name of this process's lock. Without one, the locks of the dead stay. */
+/**
+ * Rejects if another live process has a lock socket here. `own` is the name of this process's socket; stale sockets are
+ * removed only if it is given.
+ */
 async function refuseIfHeld(folder: string, own: string | undefined, address: (name: string) => string): Promise<void> {
   for (const name of fs.readdirSync(folder)) {
     if (name === own || !NAME.test(name)) continue;
@@ -134,14 +137,17 @@ async function refuseIfHeld(folder: string, own: string | undefined, address: (n
   }
 }
 
-/** Another process holds the folder, or may do so. */
+/** Another process holds the directory's lock, or it cannot be ruled out. */
 export class HeldError extends SynodError {
   constructor(folder: string, message = `another process uses the data directory ${folder}; stop it first`) {
     super('FAILED_PRECONDITION', message);
   }
 }
 
-/** `dead` only if the system says that nobody listens there. */
+/**
+ * Connects to a lock socket to see whether its owner is alive. Returns `dead` only if the kernel reports that nothing
+ * listens there.
+ */
 function knock(address: string): Promise<'alive' | 'dead' | 'forbidden'> {
   return new Promise((done) => {
     const socket = net.connect(address);
@@ -152,7 +158,7 @@ function knock(address: string): Promise<'alive' | 'dead' | 'forbidden'> {
     socket.once('error', (error) => {
       const code = diskErrorCode(error);
       if (code === 'ECONNREFUSED' || code === 'ENOENT') done('dead');
-      // Anything else, a full backlog for one, may be a living owner.
+      // Any other error, such as a full backlog, may come from a live owner.
       else done(isDenied(error) ? 'forbidden' : 'alive');
     });
   });
@@ -161,7 +167,7 @@ function knock(address: string): Promise<'alive' | 'dead' | 'forbidden'> {
 function listen(server: net.Server, address: string): Promise<void> {
   return new Promise((done, failed) => {
     server.once('error', failed);
-    // Not shared with the workers of a cluster: this very process holds the folder.
+    // With `exclusive`, this process owns the socket itself even if it is a worker of `node:cluster`.
     server.listen({ path: address, exclusive: true }, () => {
       server.off('error', failed);
       done();
@@ -171,7 +177,7 @@ function listen(server: net.Server, address: string): Promise<void> {
 
 function close(server: net.Server): Promise<void> {
   return new Promise((done) => {
-    // An error only says that it was not listening.
+    // Ignore the error, which only means that the server was not listening.
     server.close(() => {
       done();
     });

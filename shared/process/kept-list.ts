@@ -1,4 +1,7 @@
-/** A short list in a JSON file beside a role's data. The role goes on if the file cannot be read or written. */
+/**
+ * A short list that is stored as a JSON file in a role's data directory. Read and write errors are logged and do not
+ * stop the role.
+ */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { messageOf } from '../base/errors.ts';
@@ -7,12 +10,12 @@ import { isThere, replaceFileWith } from './files.ts';
 
 export interface ListKind<Row> {
   readonly file: string;
-  /** For people. */
+  /** A description of the list, for log messages. */
   readonly what: string;
   readonly isRow: (row: unknown) => row is Row;
 }
 
-/** Empty if there is no such file. Throws if it cannot be read. */
+/** Returns the valid rows of a list, or none if its file does not exist. Throws if the file cannot be read. */
 export function readList<Row>(folder: string, { file, isRow }: ListKind<Row>): Row[] {
   const path = join(folder, file);
   return isThere(path) ? (JSON.parse(readFileSync(path, 'utf8')) as unknown[]).filter(isRow) : [];
@@ -27,7 +30,7 @@ export class KeptList<Row> {
   #hasFailed = false;
   #isClosed = false;
 
-  /** The caller holds the folder's lock. Without a folder, the list is only in memory. */
+  /** The caller must hold the directory's lock. Without a directory, the list exists only in memory. */
   constructor(folder: string | undefined, kind: ListKind<Row>, log: Log) {
     this.#file = folder === undefined ? undefined : join(folder, kind.file);
     this.#what = kind.what;
@@ -43,7 +46,7 @@ export class KeptList<Row> {
     return this.#rows;
   }
 
-  /** The last write failed, so the rows should be set again even if they are the same. */
+  /** True if the last write failed. The caller should then call `set` again even if the rows have not changed. */
   get hasFailed(): boolean {
     return this.#hasFailed;
   }
@@ -52,11 +55,11 @@ export class KeptList<Row> {
     if (this.#isClosed) return;
     this.#hasFailed = false;
     this.#rows = rows;
-    // Of several changes in a row, only the last one is written.
+    // Skip this write if a later `set` has replaced the rows in the meantime.
     this.#writing = this.#writing.then(() => (rows === this.#rows ? this.#write(rows) : undefined));
   }
 
-  /** Nothing is written to the folder once this has resolved. */
+  /** Waits for pending writes. Nothing is written to the directory after this has resolved. */
   close(): Promise<void> {
     this.#isClosed = true;
     return this.#writing;

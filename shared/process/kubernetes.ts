@@ -1,4 +1,4 @@
-/** Calls to the API server of the Kubernetes that this pod runs in. */
+/** A minimal client for the API server of the Kubernetes cluster that this pod runs in. */
 import { readFile } from 'node:fs/promises';
 import type { IncomingMessage } from 'node:http';
 import { request } from 'node:https';
@@ -6,11 +6,11 @@ import { text } from 'node:stream/consumers';
 import * as z from 'zod';
 import { DEFAULT_TIMING } from '../base/timing.ts';
 
-/** Where a pod finds its token, its namespace and the authority of the API server. */
+/** The directory with the pod's token, its namespace and the API server's CA certificate. */
 const ACCOUNT = '/var/run/secrets/kubernetes.io/serviceaccount';
-/** How many characters are quoted of an answer that is not JSON. */
+/** Maximum number of characters of a non-JSON response that are quoted in an error. */
 const QUOTED_MAX = 200;
-/** In a path, it stands for the namespace of this pod. */
+/** A placeholder in request paths, which is replaced by this pod's namespace. */
 export const OWN = '{namespace}';
 export const CORE = `/api/v1/namespaces/${OWN}`;
 
@@ -19,7 +19,7 @@ export interface Answer {
   readonly body: unknown;
 }
 
-/** PATCH is a server-side apply. */
+/** Sends one request to the API server. PATCH performs a server-side apply. */
 export type Api = (method: 'GET' | 'DELETE' | 'PUT' | 'PATCH', path: string, body?: object) => Promise<Answer>;
 
 export async function find<T>(api: Api, path: string, schema: z.ZodType<T>): Promise<T | undefined> {
@@ -27,7 +27,10 @@ export async function find<T>(api: Api, path: string, schema: z.ZodType<T>): Pro
   return isNotFound(answer) ? undefined : schema.parse(bodyOf(answer));
 }
 
-/** Only the API server's own word counts: a proxy before it may answer 404, too. */
+/**
+ * Whether the API server itself reports NotFound. The status code is not enough, because a proxy in front of it may
+ * also return 404.
+ */
 export function isNotFound({ status, body }: Answer): boolean {
   return status === 404 && z.object({ reason: z.literal('NotFound') }).safeParse(body).success;
 }
@@ -44,7 +47,7 @@ export async function ofAccount(file: 'token' | 'namespace' | 'ca.crt'): Promise
 
 export function apiOf(env: Readonly<Record<string, string | undefined>>): Api {
   return async (method, path, body) => {
-    // Each time, because the kubelet renews the token.
+    // Read the files for every request, because the kubelet rotates the token.
     const [token, namespace, ca] = await Promise.all([ofAccount('token'), ofAccount('namespace'), ofAccount('ca.crt')]);
     const sent = body === undefined ? '' : JSON.stringify(body);
     const options = {
@@ -56,11 +59,11 @@ export function apiOf(env: Readonly<Record<string, string | undefined>>): Api {
         authorization: `Bearer ${token}`,
         accept: 'application/json',
         'content-type': method === 'PATCH' ? 'application/apply-patch+yaml' : 'application/json',
-        // Without it, Node does not frame the body of a DELETE, and the preconditions would be lost.
+        // Without a content length, Node does not frame the body of a DELETE, and its preconditions would be lost.
         'content-length': Buffer.byteLength(sent),
       },
       ca,
-      // As for Go's clients: the cluster's authority may be signed by a root that is not in the file.
+      // Trust the cluster's CA even if it is an intermediate whose root is not in the file, as Go's clients do.
       allowPartialTrustChain: true,
       signal: AbortSignal.timeout(DEFAULT_TIMING.callMs),
     };
@@ -71,7 +74,9 @@ export function apiOf(env: Readonly<Record<string, string | undefined>>): Api {
   };
 }
 
-/** An overloaded API server, or a balancer before it, answers in plain text or HTML. Throws for those. */
+/**
+ * Parses a JSON response. Throws for plain text or HTML, which an overloaded API server or a load balancer may return.
+ */
 function answerOf(status: number | undefined, body: string): Answer {
   try {
     return { status, body: JSON.parse(body) };

@@ -1,10 +1,10 @@
 /**
- * How a process ends: in order when it is asked to, at once when something is wrong.
+ * Ends a process: gracefully on request, and immediately on an error.
  *
- * SIGTERM and SIGINT run the stop steps one after the other, all within one grace; a second signal does not wait. An
- * error that nobody caught, or `die` (R4), ends the process at once with code 1: what it knows can no longer be
- * trusted, and the protocol is made to live with processes that die. The exception is a learner that runs a user's
- * module in a process of its own: see `MODULES`.
+ * SIGTERM and SIGINT run the stop steps in order, within one grace period; a second signal exits immediately. An
+ * uncaught error, or `die` (R4), exits immediately with code 1, because the process's state cannot be trusted and the
+ * protocol tolerates crashes. The exception is a learner that runs a user's module in a process of its own: see
+ * `MODULES`.
  */
 import { isatty } from 'node:tty';
 import { InvariantError } from '../base/assert.ts';
@@ -16,12 +16,12 @@ import { DEFAULT_TIMING } from '../base/timing.ts';
 import { realClock, within } from './clock.ts';
 import { closeSync, constants, openSync, writeSync } from 'node:fs';
 
-/** Exit codes with a meaning for whoever started the process. */
+/** The exit codes, from which a supervisor can tell whether a restart is worthwhile. */
 export const EXIT = {
   ok: 0,
   /** Something went wrong; another start may help. */
   failed: 1,
-  /** The configuration or the data is wrong; another start will end the same way until a person did something. */
+  /** The configuration or the data is wrong. A restart will fail in the same way until an operator fixes it. */
   refused: 78,
 } as const;
 
@@ -29,20 +29,26 @@ export interface LifecycleOptions {
   readonly log: Log;
   /** Milliseconds for all stop steps together. */
   readonly graceMs: number;
-  /** The process has several roles. An uncaught error may be that of an acceptor or a proposer, so no module excuses it. */
+  /**
+   * True if the process runs several roles. An uncaught error is then always fatal, even with a user's module loaded,
+   * because it may come from an acceptor or a proposer.
+   */
   readonly isShared?: boolean;
-  /** Default `process.exit`; tests give their own. */
+  /** Default: `exitProcess`. Tests pass their own. */
   readonly exit?: (code: number) => void;
-  /** Told why a process ends that nobody asked to end. Default: `leaveReason`. */
+  /** Records the reason for an exit that was not requested. Default: `leaveReason`. */
   readonly leave?: (reason: string) => void;
-  /** Default `process`; tests give their own. */
+  /** The emitter of signals and uncaught errors. Default: `process`. Tests pass their own. */
   readonly signals?: Pick<NodeJS.EventEmitter, 'on'>;
 }
 
-/** A signal that comes this soon after the first is its echo: a terminal and npm both pass Ctrl-C on. */
+/** A second signal within this time is ignored as a duplicate, because the terminal and npm both forward Ctrl-C. */
 const SAME_SIGNAL_MS = 500;
 
-/** Node's pool for small buffers, by default 64 KiB. One small buffer of a waiting call keeps a whole pool alive. */
+/**
+ * The size of Node's pool for small buffers, reduced from 64 KiB. One small buffer held by a waiting call keeps its
+ * whole pool in memory.
+ */
 const POOL_BYTES = 8 * 1024;
 
 interface Step {
@@ -51,10 +57,12 @@ interface Step {
 }
 
 /**
- * The files of modules that users bring along. If there is one, an uncaught error ends the process only if it is a
- * broken invariant. Otherwise a promise or timer that a module forgets would end every learner, at every start. A stack
- * does not show whose error it is: a module may have many files, call Synod's code, turn stacks off, or quote a
- * client's text. Applying, saving and the timers of a learner's node catch their own errors, and end the process
+ * The paths of the user modules that are loaded. While there is one, an uncaught error ends the process only if it is
+ * an InvariantError. Otherwise one unhandled promise or timer in a module would crash every learner, again after each
+ * restart.
+ *
+ * The stack cannot show whether an error is the module's: a module may have many files, call Synod's code, turn stacks
+ * off, or quote a client's text. The learner's own applying, saving and timers catch their errors and end the process
  * themselves.
  */
 export const MODULES = new Set<string>();
@@ -86,16 +94,19 @@ export class Lifecycle {
     this.#steps.push({ name, run });
   }
 
-  /** Sets up the process: it listens to signals, to errors that nobody caught, and, under a supervisor, to its end. */
+  /**
+   * Installs the handlers for signals and uncaught errors. Under a supervisor, it also stops the process when the
+   * supervisor exits.
+   */
   install(hasTerminal = [0, 1, 2].some(isatty)): void {
     for (const signal of ['SIGTERM', 'SIGINT'] as const)
       this.#signals.on(signal, () => {
         if (!this.#stopping) void this.stop(signal, EXIT.ok);
         else if (performance.now() - this.#stoppingSince > SAME_SIGNAL_MS) this.#exit(EXIT.failed);
       });
-    // Without a listener, Node opens its debugger on SIGUSR1, and whoever connects to it runs code in this process. The
-    // other two would end it, and programs that rotate logs or renew certificates send them by habit. Only a terminal
-    // that closes means its SIGHUP.
+    // Ignore these signals. By default, SIGUSR1 opens Node's debugger, which lets anyone who connects run code in this
+    // process. SIGUSR2 and SIGHUP would end the process, and tools that rotate logs or renew certificates send them
+    // routinely. With a terminal, SIGHUP keeps its default, because it then means that the terminal was closed.
     for (const signal of ['SIGUSR1', 'SIGUSR2', ...(hasTerminal ? [] : ['SIGHUP'])])
       this.#signals.on(signal, () => {
         this.#log.info({}, `${signal} does nothing here`);
@@ -134,7 +145,7 @@ export class Lifecycle {
     this.#exit(code);
   }
 
-  /** Ends the process now: nothing is flushed, answered or sent (R4). */
+  /** R4: exits immediately, without flushing data, answering calls or sending messages. */
   die(reason: string, cause?: unknown): void {
     const stack = cause instanceof Error ? cause.stack : undefined;
     const error = cause === undefined ? undefined : messageOf(cause);
@@ -143,14 +154,14 @@ export class Lifecycle {
     this.#exit(EXIT.failed);
   }
 
-  /** Ends the process because no start can succeed until a person did something, which the reason says. */
+  /** Exits with `EXIT.refused`, because no restart can succeed until an operator does what `reason` says. */
   refuse(reason: string): void {
     this.#log.fatal({ code: EXIT.refused }, reason);
     this.#leave(reason);
     this.#exit(EXIT.refused);
   }
 
-  /** Whether the process goes on after an error that nobody caught. If so, logs it. */
+  /** Decides whether the process may continue after an uncaught error, and logs the error if so. */
   #survives(error: unknown, message: string): boolean {
     const [module] = MODULES;
     if (module === undefined || this.#isShared || error instanceof InvariantError) return false;
@@ -160,15 +171,15 @@ export class Lifecycle {
   }
 
   /**
-   * Nothing is harmed: the client tries again. Nobody says when descriptors suffice again, so the shortage ends when
-   * refusals do.
+   * Logs a connection that could not be accepted for lack of file descriptors. The client will retry. No event signals
+   * that descriptors are available again, so the shortage counts as over when these errors stop.
    */
   #refusedConnection(error: Error): void {
     this.#descriptors.begin({ error: error.message, limit: 'ulimit -n', effect: 'no connection can be taken' });
     this.#descriptors.end();
   }
 
-  /** Whether the step has ended in time, and without an error. */
+  /** Runs one stop step, and returns whether it succeeded within `ms` milliseconds. */
   async #run(step: Step, ms: number): Promise<boolean> {
     try {
       if (await within(realClock, ms, Promise.resolve(step.run()))) return true;
@@ -179,7 +190,10 @@ export class Lifecycle {
     return false;
   }
 
-  /** A supervisor holds the other end of standard input: when it is gone, however it went, so are its processes. */
+  /**
+   * Stops this process when stdin closes. The supervisor holds the other end of that pipe, so this detects its exit
+   * even after kill -9.
+   */
   #followSupervisor(): void {
     const gone = (): void => {
       void this.stop('the supervisor is gone', EXIT.ok);
@@ -188,9 +202,9 @@ export class Lifecycle {
   }
 }
 
-/** Ends the process with this code, although a lookup hangs, or a module listens for the exit. */
+/** Exits with this code, even if a DNS lookup hangs or a user's module has an `exit` listener that interferes. */
 export function exitProcess(code: number): never {
-  // Last among the listeners, so that the log is written.
+  // This listener is added last, so it runs after the one that flushes the log.
   process.once('exit', () => {
     process.exitCode = code;
     killIfHeldUp(code);
@@ -198,15 +212,16 @@ export function exitProcess(code: number): never {
   try {
     return process.exit(code);
   } catch {
-    // A listener of a module has thrown. A second exit calls none.
+    // An `exit` listener of a user's module threw. A second call of `process.exit` skips the listeners.
     killIfHeldUp(code);
     return process.exit(code);
   }
 }
 
 /**
- * Node's exit waits for libuv's threads, and so for a lookup that hangs. A signal does not. A lookup ends by itself, so
- * it is waited for where the exit code says more than a signal would.
+ * Kills this process with a signal if a DNS lookup hangs, because a normal exit waits for libuv's threads. This applies
+ * only to `EXIT.failed`. The other exit codes carry information that a signal would lose, so they wait for the lookup
+ * to time out.
  */
 function killIfHeldUp(code: number): void {
   if (code !== EXIT.failed || !hasLookupOlderThan(DEFAULT_TIMING.tickMs)) return;
@@ -216,8 +231,8 @@ function killIfHeldUp(code: number): void {
 }
 
 /**
- * Anything can be thrown, also an object that throws when it is looked at, perhaps only the second time. A handler that
- * throws ends the process without a line. So the handlers get a copy.
+ * Returns a copy of a thrown value that is safe to inspect. Any value can be thrown, including an object whose getters
+ * throw, and an error inside our handler would end the process without a log line.
  */
 function readable(thrown: unknown): unknown {
   try {
@@ -231,16 +246,16 @@ function readable(thrown: unknown): unknown {
 }
 
 /**
- * A server that has no descriptor left for a connection says so as an error of its own, to which nobody listens, and
- * goes on.
+ * Whether a server failed to accept a connection for lack of file descriptors. This arrives as an uncaught `error`
+ * event, but the server keeps working.
  */
 function isRefusedConnection(error: unknown): error is Error {
   return error instanceof Error && isShortage(error) && 'syscall' in error && error.syscall === 'accept';
 }
 
 /**
- * Node opens its debugger on a SIGUSR1 that comes while it still loads the program. Closes it, unless a flag of Node
- * asked for it.
+ * Closes Node's debugger unless an `--inspect` flag asked for it. Node opens it if SIGUSR1 arrives while the program is
+ * still loading.
  */
 export function closeStrayDebugger(): void {
   const flags = [...process.execArgv, process.env['NODE_OPTIONS']].join(' ');
@@ -250,25 +265,25 @@ export function closeStrayDebugger(): void {
 }
 
 /**
- * Kubernetes shows what a container leaves here as the message of its end. The file is there in each of its containers,
- * and nowhere else (`terminationMessagePath`).
+ * Kubernetes shows the content of this file as a container's termination message (`terminationMessagePath`). The file
+ * does not exist outside Kubernetes.
  */
 const TERMINATION_LOG = '/dev/termination-log';
-/** Kubernetes shows no more. */
+/** Kubernetes truncates a termination message at this size. */
 const REASON_BYTES_MAX = 4_096;
 
-/** Leaves the reason for the end of this process. Never waits, never fails. */
+/** Writes the reason for this process's exit to Kubernetes' termination log. Never blocks or throws. */
 export function leaveReason(reason: string, file = TERMINATION_LOG): void {
   try {
     const fd = openSync(file, constants.O_WRONLY | constants.O_TRUNC | constants.O_NONBLOCK);
     writeSync(fd, Buffer.from(reason).subarray(0, REASON_BYTES_MAX));
     closeSync(fd);
   } catch {
-    // Nobody asks there; the log says it, too.
+    // The file exists only in Kubernetes, and the reason is in the log anyway.
   }
 }
 
-/** Lookups of host names that are under way. They cannot be cancelled, and Node's exit waits for them. */
+/** The DNS lookups in progress. They cannot be cancelled, and Node waits for them before it exits. */
 const lookups = new Set<{ readonly since: number }>();
 
 export function tracked<T>(lookup: Promise<T>): Promise<T> {

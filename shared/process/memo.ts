@@ -1,4 +1,7 @@
-/** Calls during the work, or within `maxAgeMs` of its end, share its answer. A failure is shared like an answer. */
+/**
+ * Caches the result of `work`. Calls made while it runs, or within `maxAgeMs` after it ends, share that result, even if
+ * it is a failure.
+ */
 export function memo<T>(work: () => T | Promise<T>, maxAgeMs = 0): () => Promise<T> {
   let last: Promise<T> | undefined;
   let staleAt = 0;

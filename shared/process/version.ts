@@ -1,2 +1,2 @@
-/** The version of Synod, as every role tells it; the same as in package.json, which a test compares. */
+/** The version that every role reports. A test checks that it matches package.json. */
 export const VERSION = '0.4.0-dev';

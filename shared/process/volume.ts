@@ -1,9 +1,11 @@
-/** Who may own and write a data directory. Whoever can write there can undo promises. */
+/**
+ * Checks the owner and permissions of a data directory. Anyone who can write there could undo an acceptor's promises.
+ */
 import { existsSync } from 'node:fs';
 import type { Stats } from 'node:fs';
 
 export interface Surroundings {
-  /** Undefined where the system has no such ids. */
+  /** The user id of this process. Undefined on systems without user ids. */
   readonly user: number | undefined;
   readonly groups: readonly number[];
   readonly isContainer: boolean;
@@ -24,7 +26,10 @@ export function surroundings(): Surroundings {
   };
 }
 
-/** Why a role does not keep its data there, as the rest of a sentence about `path`; undefined if it does. */
+/**
+ * Returns why a directory is not safe for a role's data, as the rest of a sentence that starts with its path. Returns
+ * undefined if it is safe.
+ */
 export function whyUnsafe(path: string, directory: Directory, around: Surroundings): string | undefined {
   const { uid, mode } = directory;
   const { user = uid } = around;
@@ -37,11 +42,14 @@ export function whyUnsafe(path: string, directory: Directory, around: Surroundin
   return uid === user ? undefined : `belongs to user ${uid}, and this process runs as user ${user}`;
 }
 
-/** In a container there are no other users, and what is mounted where decides who reaches a volume. */
+/**
+ * Whether the loose permissions are those that container platforms give to volumes. They are safe there: a container
+ * has no other users, and mounts control who can reach a volume.
+ */
 function isFromPlatform({ uid, gid, mode, isMountPoint }: Directory, user: number, groups: readonly number[]): boolean {
-  // Files of root would keep the owner out.
+  // If this process wrote files as root, the directory's owner could not read them.
   if (user === 0 && uid !== 0) return false;
-  // As emptyDir and many provisioners make it.
+  // Kubernetes' emptyDir and many provisioners create world-writable mount points.
   if ((mode & ALL_WRITE) !== 0) return isMountPoint && (uid === 0 || uid === user);
   // Kubernetes' fsGroup makes all directories of a volume setgid; OpenShift gives any user the group of root.
   return (mode & GROUP_WRITES) !== 0 && groups.includes(gid) && (isMountPoint || uid !== user || (mode & SETGID) !== 0);

@@ -1,6 +1,6 @@
 /**
- * A process that goes on with a file that was removed or replaced loses what it writes, and no call fails. So it looks,
- * and ends.
+ * Detects that an open file was removed or replaced. Writes to such a file still succeed, but their data is lost, so
+ * the process polls the inodes of its files and exits if one changes.
  */
 import { join } from 'node:path';
 import type { Disk } from '../base/disk.ts';
@@ -12,15 +12,15 @@ import { inodeOf } from './files.ts';
 type OnGone = (reason: string) => void;
 type Inodes = readonly (readonly [path: string, inode: string | undefined])[];
 
-/** Calls `onGone` once, if the name leads to another file than now, or to none. Returns the function that ends this. */
+/** Calls `onGone` once if the file is removed or replaced. Returns a function that stops watching. */
 export function watchFile(file: string, onGone: OnGone): () => void {
   const inodes = [[file, inodeOf(file)]] as const;
   return watch(() => inodes, onGone);
 }
 
 /**
- * The same for the files with this ending that are written through the returned disk, until they are removed through
- * it.
+ * Wraps `disk` so that each file opened for writing whose name ends in `ending` is watched as with `watchFile`. Renames
+ * and removals through the returned disk do not trigger `onGone`.
  */
 export function watchDisk(
   disk: Disk,
@@ -58,7 +58,7 @@ function watch(inodes: () => Inodes, onGone: OnGone): () => void {
     try {
       return inodes().find(([file, inode]) => inode === undefined || inodeOf(file) !== inode)?.[0];
     } catch {
-      // If the disk fails, the next write says so.
+      // Ignore a failed stat. If the disk is broken, the next write reports it.
       return undefined;
     }
   };

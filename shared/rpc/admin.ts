@@ -1,10 +1,10 @@
 /**
- * The window for operators that every process has, on its own port (its gRPC port + 1000):
+ * The admin HTTP endpoints of every process, served on a separate port (by default the gRPC port + 1000):
  *
- *   GET /metrics       Prometheus text
- *   GET /livez         200 while the event loop turns; a restart would help when it does not
- *   GET /readyz        200 when the process can do its own job, else 503 and which checks fail; ?verbose names all
- *   GET /status.json   what it is doing, for people and `synodctl status`
+ * - `GET /metrics`: Prometheus metrics.
+ * - `GET /livez`: 200 while the event loop is running. If it is not, a restart would help.
+ * - `GET /readyz`: 200 if the process is ready, otherwise 503 with the failing checks. `?verbose` lists all checks.
+ * - `GET /status.json`: the state of the process, for people and for `synodctl status`.
  */
 import { TLSSocket } from 'node:tls';
 import type { TlsOptions } from 'node:tls';
@@ -16,43 +16,43 @@ import { VERSION } from '../process/version.ts';
 import { serveHttp } from './http.ts';
 import type { HttpHandler, HttpOptions, Page } from './http.ts';
 
-/** The parts of a process's job by name. Each check returns true, or why the process cannot do that part now. */
+/** Readiness checks by name. Each returns true, or the reason why it fails. */
 export type Checks = Readonly<Record<string, () => true | string>>;
 
 export interface AdminOptions extends Pick<HttpOptions, 'log' | 'memory' | 'timing'> {
-  /** Port 0 takes a free one. */
+  /** The address to listen on. Port 0 picks a free port. */
   readonly address: HostPort;
   readonly metrics: Metrics;
-  /** For `/readyz`. */
+  /** The checks behind `/readyz`. */
   readonly checks: Checks;
-  /** What `/status.json` says; must be plain data. */
+  /** Returns the content of `/status.json`, which must be plain data. */
   readonly status: () => unknown;
   readonly eventLoop: Pick<EventLoop, 'lagMs'>;
-  /** Certificates; undefined: no TLS. */
+  /** The TLS settings. If undefined, the endpoints use plain HTTP. */
   readonly secured?: SecuredPages | undefined;
 }
 
 export interface SecuredPages {
-  /** As they are now. */
+  /** Returns the TLS options with the current certificates. */
   readonly tls: () => TlsOptions;
-  /** Why the caller may see no more than whether the process is alive and ready; undefined if it may see all. */
+  /** Returns why this client may use only `/livez` and `/readyz`, or undefined if it may use every endpoint. */
   readonly whyNot: (socket: TLSSocket) => string | undefined;
 }
 
 export interface AdminServer {
   /** `127.0.0.1:8101`, with the port that was bound. */
   readonly address: string;
-  /** From now on `/readyz` says that the process is stopping. */
+  /** Makes `/readyz` fail from now on, because the process is stopping. */
   setStopping(): void;
-  /** New connections use the certificates of now. */
+  /** Reloads the TLS options, so that new connections use the current certificates. */
   renew(): void;
   close(): Promise<void>;
 }
 
-/** An event loop that is this late is not alive. */
+/** `/livez` fails if the event loop lags by more than this. */
 const LAG_MS_MAX = 10_000;
 
-/** Serves the pages. Throws as `serveHttp` does. */
+/** Starts the admin endpoints. Throws the same errors as `serveHttp`. */
 export async function serveAdmin(options: AdminOptions): Promise<AdminServer> {
   const { address, metrics, checks, secured } = options;
   let isStopping = false;
@@ -60,7 +60,7 @@ export async function serveAdmin(options: AdminOptions): Promise<AdminServer> {
     isStopping ? { code: 503, body: 'stopping\n' } : ready(checks, isVerbose);
   exposeProcess(metrics, () => Number(readiness(false).code === 200));
 
-  // Kubernetes asks its probes without a certificate.
+  // `/livez` and `/readyz` need no client certificate, because Kubernetes probes have none.
   const forAll =
     (page: HttpHandler): HttpHandler =>
     (exchange) =>
@@ -98,7 +98,7 @@ export async function serveAdmin(options: AdminOptions): Promise<AdminServer> {
   };
 }
 
-/** What is true of every process: which version it is, and whether it is ready. */
+/** Registers the metrics that every process has: its version, and whether it is ready. */
 export function exposeProcess(metrics: Metrics, isReady: () => number): void {
   const prefix = `synod_${metrics.role}`;
   metrics

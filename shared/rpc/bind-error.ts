@@ -1,9 +1,9 @@
-/** Why a server could not listen, for people, and whether another start may succeed. */
+/** Explains why a server could not listen, and whether a restart may succeed. */
 import { SynodError, messageOf } from '../base/errors.ts';
 
 /**
- * UNAVAILABLE or RESOURCE_EXHAUSTED if the cause may pass, otherwise FAILED_PRECONDITION. `setting`: what names the
- * address.
+ * Converts an error from `listen`. The code is UNAVAILABLE or RESOURCE_EXHAUSTED if the cause may be temporary, and
+ * otherwise FAILED_PRECONDITION. `setting` is the name of the setting that holds the address.
  */
 export function bindError(error: unknown, address: string, setting: string): SynodError {
   const { code, syscall } = error as NodeJS.ErrnoException;
@@ -12,7 +12,7 @@ export function bindError(error: unknown, address: string, setting: string): Syn
     const message = `${address} is in use by another process, or by another setting of this one; choose another with ${setting}`;
     return new SynodError('UNAVAILABLE', message, 'none', error);
   }
-  // DNS or DHCP may still bring it, as after a power cut.
+  // The name or address may still appear, for example when DNS or DHCP come up late after a power cut.
   if (code === 'EADDRNOTAVAIL' || syscall === 'getaddrinfo') {
     const message = `${cannot}. This machine does not have that name or address, or not yet`;
     return new SynodError('UNAVAILABLE', message, 'none', error).because('address-missing');

@@ -1,8 +1,10 @@
-/** What the calls of a server have done, by method. Plain numbers, so that counting costs a call next to nothing. */
+/**
+ * Per-method statistics of a server's calls. They are plain numbers, so that counting adds almost nothing to a call.
+ */
 import { LATENCY_BUCKETS } from '../process/telemetry/metrics.ts';
 import type { Method } from './methods.ts';
 
-/** The status codes of gRPC are below this. */
+/** The number of gRPC status codes (0 to 16). */
 const CODES = 17;
 
 export type MethodKind = Pick<Method<unknown, unknown>, 'path' | 'requestStream' | 'responseStream'>;
@@ -10,11 +12,14 @@ export type MethodKind = Pick<Method<unknown, unknown>, 'path' | 'requestStream'
 export class MethodCounts {
   readonly method: MethodKind;
   started = 0;
-  /** Calls that have ended, by status code. */
+  /** The number of finished calls, by status code. */
   readonly handled = new Float64Array(CODES);
   receivedBytes = 0;
   sentBytes = 0;
-  /** Unary calls by the first of `LATENCY_BUCKETS` that they did not exceed, then all slower ones; and their sum. */
+  /**
+   * A latency histogram of unary calls: one count for each of `LATENCY_BUCKETS`, and one for slower calls. `seconds` is
+   * the sum of the latencies.
+   */
   readonly buckets = new Float64Array(LATENCY_BUCKETS.length + 1);
   seconds = 0;
 
@@ -22,7 +27,7 @@ export class MethodCounts {
     this.method = method;
   }
 
-  /** `ms`: how long the handler of a unary call took. */
+  /** Counts a finished call. For a unary call, `ms` is the time that its handler took. */
   ended(code: number, ms?: number): void {
     this.handled[code] = (this.handled[code] ?? 0) + 1;
     if (ms === undefined) return;
@@ -34,5 +39,5 @@ export class MethodCounts {
   }
 }
 
-/** By path. Servers enter their methods, and several may count together. */
+/** The statistics by method path. Each server adds its methods, and several servers may share one map. */
 export type CallCounts = Map<string, MethodCounts>;

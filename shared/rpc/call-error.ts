@@ -1,6 +1,6 @@
 /**
- * Errors as the caller of a member sees them: which address was called, where to call instead, and whether the call may
- * have taken effect (R15).
+ * Errors as the caller of a member sees them. Each says which address was called, where to call instead, and whether
+ * the call may have taken effect (R15).
  */
 import { SynodError, shortened } from '../base/errors.ts';
 import type { Code, Outcome } from '../base/errors.ts';
@@ -14,17 +14,17 @@ export interface ErrorDetails {
   readonly address?: string;
   /** host:port of the proposer to try instead. */
   readonly leader?: string | undefined;
-  /** Nobody took the connection: the request was not sent. */
+  /** True if no connection could be made, so the request was never sent. */
   readonly unreachable?: boolean;
-  /** Nobody answered in time: this end of the call made the error, and it says nothing of why. */
+  /** True if the call timed out. The error was created on the caller's side, so the cause is unknown. */
   readonly silent?: boolean;
   readonly cause?: unknown;
 }
 
 /**
- * What a call rejects with. `message` begins with the cause. `code` is the name of a gRPC status, such as
+ * The error with which a call rejects. `message` begins with the cause. `code` is the name of a gRPC status, such as
  * `UNAVAILABLE`, `DEADLINE_EXCEEDED` or `INVALID_ARGUMENT`. `outcome` is `none` if the call had no effect and never
- * will, and `unknown` if any of its tries may have had one.
+ * will, and `unknown` if any attempt may have had one.
  */
 export class ClientError extends SynodError {
   override readonly name = 'ClientError';
@@ -32,9 +32,9 @@ export class ClientError extends SynodError {
   readonly address: string;
   /** `host:port` of the proposer to try instead, if one was named. */
   readonly leader: string | undefined;
-  /** Nobody took the connection. */
+  /** True if no connection could be made. */
   readonly unreachable: boolean;
-  /** Nobody answered in time. */
+  /** True if no response arrived in time. */
   readonly silent: boolean;
 
   constructor(code: Code, message: string, outcome: Outcome, details: ErrorDetails = {}) {
@@ -45,17 +45,25 @@ export class ClientError extends SynodError {
     this.silent = details.silent ?? false;
   }
 
-  /** The connection was refused: nobody is there. Silence alone does not say so. */
+  /**
+   * True if the connection attempt failed outright, as when nothing listens at the address. False after a mere timeout.
+   */
   get refused(): boolean {
     return this.unreachable && !this.silent;
   }
 
-  /** The same error with another outcome: that of all tries together. @internal */
+  /**
+   * Returns this error with a different outcome, such as the combined outcome of all attempts.
+   * @internal
+   */
   withOutcome(outcome: Outcome): ClientError {
     return this.outcome === outcome ? this : this.with({ outcome });
   }
 
-  /** An error that wraps this one, and is like it in all else. @internal */
+  /**
+   * Returns a copy with the given fields changed, and with this error as its cause.
+   * @internal
+   */
   with(other: { readonly code?: Code; readonly message?: string; readonly outcome?: Outcome }): ClientError {
     const { code = this.code, message = this.message, outcome = this.outcome } = other;
     const { address, leader, unreachable, silent } = this;
@@ -63,14 +71,17 @@ export class ClientError extends SynodError {
   }
 }
 
-/** What is known of the member that was called. */
+/** Details of the called member, for error messages. */
 interface Callee {
   readonly address: string;
   readonly role: string;
   readonly tlsSetting: string;
 }
 
-/** What a status means that no member of ours has sent. Defaults: the code, the text and the outcome of the status. */
+/**
+ * How to interpret a status that came from the transport instead of from a Synod handler. A missing field keeps the
+ * status's own code, text or outcome.
+ */
 interface Meaning extends Pick<ErrorDetails, 'unreachable' | 'silent'> {
   readonly code?: Code;
   readonly outcome?: Outcome;
@@ -96,7 +107,10 @@ function failed(code: number, details: string): ReceivedStatus {
   return { code, details, get: () => undefined };
 }
 
-/** The statuses that a role's own end of a call gives. They are in the words of grpc-js, so that `TRANSPORT` reads both. */
+/**
+ * The statuses that `Channel` creates for local failures. They copy the wording of grpc-js, so that `TRANSPORT`
+ * classifies the failures of both.
+ */
 export const FAILED = {
   name: (address: string) => failed(STATUS.unavailable, `Name resolution failed for target dns:${address}`),
   connect: (why: string) =>
@@ -115,7 +129,8 @@ export const FAILED = {
 } as const;
 
 /**
- * grpc-js tells its failures apart only by their texts, which are read here and nowhere else. The first match counts.
+ * Classifies transport failures by their text, because grpc-js distinguishes them in no other way. No other code may
+ * match on these texts. The first match wins.
  */
 const TRANSPORT: readonly (readonly [Code | 'any', RegExp, Meaning])[] = [
   ['UNAVAILABLE', /^No connection established.*ECONNREFUSED/s, { ...NOT_SENT, reason: 'connection-refused' }],
@@ -143,7 +158,7 @@ const TRANSPORT: readonly (readonly [Code | 'any', RegExp, Meaning])[] = [
     /^Channel closed before call started$/,
     { message: ({ address }) => `the attempt to connect to ${address} was given up` },
   ],
-  // A server that had announced its stop has reset the connection.
+  // A reset with code 0 (NO_ERROR) comes from a server that had announced its shutdown.
   ['any', /^Received RST_STREAM with code 0 /, { ...BROKEN, code: 'UNAVAILABLE' }],
   ['any', /^((read|write) E[A-Z]+$|Write (error|failed)|Received RST_STREAM)/, BROKEN],
   [
@@ -161,7 +176,10 @@ const TRANSPORT: readonly (readonly [Code | 'any', RegExp, Meaning])[] = [
   ['UNIMPLEMENTED', /^/, OTHER_ROLE],
 ];
 
-/** The reader of statuses for a connection to this address, where a member of this role should be. */
+/**
+ * Returns a function that converts gRPC statuses from `address` into ClientErrors. `role` is the role that is expected
+ * there.
+ */
 export function errorReader(
   address: string,
   role = 'member of a cluster',
@@ -178,16 +196,16 @@ export function errorReader(
 
 function meaningOf(status: ReceivedStatus, { code }: SynodError): Meaning {
   if (status.details === '') return UNREADABLE;
-  // The transport of our server says this, and knows no reasons.
+  // This text comes from the HTTP/2 layer of Synod's server, which attaches no `Reason` that could be checked instead.
   if (code === 'UNIMPLEMENTED' && status.details.startsWith('there is no method ')) return OTHER_ROLE;
-  // Only a member's own refusal states an outcome.
+  // A status with an outcome trailer comes from a Synod member, so take it as it is.
   if (status.get(OUTCOME_TRAILER) !== undefined) return {};
   return TRANSPORT.find(([of, text]) => (of === code || of === 'any') && text.test(status.details))?.[2] ?? {};
 }
 
 /**
- * Adds the address that was `called` to errors about connecting. With TLS, it is not the one that people have
- * configured.
+ * Wraps `read` so that errors for refused connections mention `called`, the address that was really dialled. With TLS,
+ * members use a different port than the configured one.
  */
 export function namingPort(
   read: (status: ReceivedStatus) => SynodError,
@@ -200,10 +218,12 @@ export function namingPort(
   };
 }
 
-/** The fault in the middle of a text of grpc-js. A moment of time may follow, and how the name was resolved. */
+/**
+ * Extracts the underlying error from a grpc-js message, without the timestamp and the resolution note that follow it.
+ */
 const LAST_ERROR = /Last error: (.*?)(?: \(\d{4}-\d\d-\d\dT[^)]*\))?\. Resolution note/s;
 
-/** Puts what grpc-js, Node and OpenSSL say of a failed connection into words for an operator. */
+/** Translates the errors of grpc-js, Node and OpenSSL for a failed connection into a message for an operator. */
 function whyNotSent({ address, tlsSetting }: Callee, details: string): string {
   if (details.includes('ECONNREFUSED')) return `nobody answers at ${address}: the connection is refused`;
   if (/protocol error|parse error|PROTOCOL_ERROR/i.test(details))
@@ -217,7 +237,7 @@ function whyNotSent({ address, tlsSetting }: Callee, details: string): string {
     return `no TLS connection to ${address}: its certificate is from another authority (${shortened(last.replace(/^Error: /, ''), 200)}); check that ${tlsSetting} is of this cluster`;
   if (/certificate|expected, and/.test(last))
     return `no TLS connection to ${address}: ${shortened(last.replace(/^Error: /, ''), 200)}`;
-  // There is no error where the other end closed the connection.
+  // grpc-js prints "null" as the last error if the peer closed the connection.
   if (last === 'null') return `nobody answers at ${address}: the connection ended`;
   return `nobody answers at ${address}: ${last === 'Failed to connect' ? `the connection is cut at once; does it need TLS (${tlsSetting})? If TLS is set, see that server's warnings` : shortened(last, 200)}`;
 }

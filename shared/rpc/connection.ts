@@ -1,4 +1,6 @@
-/** A connection of grpc-js to one address, and calls over it: for the client and the tools. Roles call with `link/channel.ts`. */
+/**
+ * A grpc-js connection to one address, used by the client library and the tools. Roles use `link/channel.ts` instead.
+ */
 import { isIP } from 'node:net';
 import { Client, Metadata, connectivityState, credentials, status } from '@grpc/grpc-js';
 import type {
@@ -26,36 +28,39 @@ import type { CallTuning } from './tuning.ts';
 
 const CONNECT_STEPS = 4;
 
-/** A connection over TLS. */
+/** The TLS settings of a connection. */
 export interface Secured {
-  /** For connections to this host. */
+  /** Returns the credentials for connections to `host`. */
   readonly credentials: (host: string) => ChannelCredentials;
 }
 
 export interface ConnectOptions extends ClientTuning {
   /** Default: no TLS. */
   readonly secured?: Secured | undefined;
-  /** Without TLS: it refuses a name that leads to another machine. Default false. */
+  /** If true and TLS is off, refuses to connect to a non-loopback address. Default false. */
   readonly isLoopbackOnly?: boolean;
-  /** Makes an error from a status. Default: `errorReader` of the address. */
+  /** Converts a gRPC status into an error. Default: `errorReader(address)`. */
   readonly fromStatus?: (status: ReceivedStatus) => SynodError;
-  /** What every call passes through. Default: nothing. */
+  /** grpc-js interceptors for every call. Default: none. */
   readonly interceptors?: Interceptor[];
-  /** Of every call, unless there is `metadata`. */
+  /** Headers sent with every call. Ignored if `metadata` is set. */
   readonly headers?: Readonly<Record<string, string>>;
-  /** The headers of a call. Default: none. */
+  /** Returns the headers for each call. Default: `headers`. */
   readonly metadata?: () => Metadata;
 }
 
 type StreamTuning = Partial<CallTuning>;
 
-/** grpc-js reports this as UNIMPLEMENTED, which would mean that nothing was done. But the server has said OK. */
+/**
+ * The text of grpc-js for a call that ends with OK but without a response. grpc-js gives it the code UNIMPLEMENTED,
+ * which would wrongly mean that the call had no effect.
+ */
 const NO_ANSWER = 'No message received';
 
 const WITHOUT_TLS = new GuardedCredentials(credentials.createInsecure());
 const ON_LOOPBACK = new GuardedCredentials(credentials.createInsecure(), { isLoopbackOnly: true });
 
-/** Makes a connection; nothing is sent before the first call. */
+/** Creates a connection. Nothing is sent before the first call. */
 export function connect(address: string, options: ConnectOptions = {}): Connection {
   return new Connection(address, options);
 }
@@ -78,8 +83,9 @@ export class Connection {
   }
 
   /**
-   * Looks the address up again and connects anew; calls in progress end by the next ping. grpc-js gives up neither a host that takes no connection, as TCP
-   * does after two minutes, nor a process that took one and never said anything, which may last for ever.
+   * Resolves the address again and reconnects. Calls in progress end at the next keepalive ping at the latest. This is
+   * needed because grpc-js never abandons a connection attempt: an unreachable host takes two minutes to time out in
+   * TCP, and a process that accepts but never responds hangs forever.
    */
   renew(): void {
     if (this.#isClosed) return;
@@ -87,7 +93,10 @@ export class Connection {
     this.#client = this.#open();
   }
 
-  /** The same, unless the connection stands, or is younger than STUCK_MS. For connections without streams, after a call that was not answered. */
+  /**
+   * Calls `renew` if the connection is not up and is at least `STUCK_MS` old. Use this after a call got no response, on
+   * connections without streams.
+   */
   renewIfStuck(): void {
     if (!this.isUp && performance.now() - this.#openedAt >= STUCK_MS) this.renew();
   }
@@ -96,30 +105,31 @@ export class Connection {
     return this.#isClosed;
   }
 
-  /** How many calls of `unary` wait for their answers. */
+  /** The number of `unary` calls that are waiting for a response. */
   get unaryCalls(): number {
     return this.#unaryCalls;
   }
 
-  /** A call would go out now. */
+  /** Whether the connection is established, so that a call would be sent immediately. */
   get isUp(): boolean {
     return !this.#isClosed && this.#client.getChannel().getConnectivityState(false) === connectivityState.READY;
   }
 
-  /** Calls the listener once, when the connection no longer stands: at once if it does not now. */
+  /** Calls `listener` once when the connection goes down, or immediately if it is not up. */
   onceDown(listener: () => void): void {
     if (this.isUp) this.#client.getChannel().watchConnectivityState(connectivityState.READY, Infinity, listener);
     else listener();
   }
 
-  /** The last attempt to connect has failed. False while the first one is under way. */
+  /** Whether the last connection attempt failed. False while the first attempt is in progress. */
   get hasFailed(): boolean {
     return this.#client.getChannel().getConnectivityState(false) === connectivityState.TRANSIENT_FAILURE;
   }
 
   /**
-   * Connects, and resolves once a call has something to say: true when the connection stands or was refused, false when nobody took
-   * it in `ms`. It goes on connecting then. A host that is gone answers nothing at all, and TCP waits two minutes for it.
+   * Starts connecting. Resolves to true as soon as the attempt has succeeded or failed, and to false if it is still
+   * pending after `ms`; it then continues in the background. This lets a caller skip a dead host, for which TCP would
+   * wait two minutes.
    */
   connects(ms: number): Promise<boolean> {
     const end = Date.now() + ms;
@@ -139,15 +149,15 @@ export class Connection {
   }
 
   /**
-   * For callers that try only once: the same, but a pause of this process takes only one step of the time. Where the time went into the
-   * lookup of the name, it waits for `msMax` in all.
+   * Like `connects`, for callers that try only once. The wait is split into steps, so that a pause of this process uses
+   * up only one step. If a slow DNS lookup is the cause, the total wait is extended to `msMax`.
    */
   async connectsOnceFound(ms: number, msMax: number): Promise<boolean> {
     for (let step = 0; step < CONNECT_STEPS; step++) if (await this.connects(ms / CONNECT_STEPS)) return true;
     return isLookingUp(this.address) && this.connects(msMax - ms);
   }
 
-  /** Why there is no connection after so many milliseconds. */
+  /** Returns the error message for a connection that is not up after `ms` milliseconds. */
   whyNotConnected(ms: number): string {
     const why = isLookingUp(this.address) ? ': the lookup of its name is slow; check the name servers' : '';
     return `nobody answers at ${this.address}: no connection within ${Math.round(ms)} ms${why}`;
@@ -164,7 +174,8 @@ export class Connection {
     return new Client(targetOf(this.address), new GuardedCredentials(secured.credentials(host)), {
       ...options,
       interceptors,
-      // TLS names hosts, not addresses (RFC 6066, section 3). The credentials check the address itself.
+      // The TLS server name must not be an IP address (RFC 6066, section 3), so send a placeholder. The credentials
+      // verify the address themselves.
       ...(isIP(host) === 0 ? {} : { 'grpc.ssl_target_name_override': 'localhost' }),
     });
   }
@@ -178,7 +189,7 @@ export class Connection {
     return all;
   }
 
-  /** One request, one answer. Rejects with a SynodError. */
+  /** Makes a unary call. Rejects with a SynodError. */
   unary<Req, Res>(method: Method<Req, Res>, request: Req, call: CallTuning): Promise<Res> {
     return new Promise((resolve, reject) => {
       const onAbort = (): void => {
@@ -204,7 +215,7 @@ export class Connection {
     });
   }
 
-  /** One request, a stream of answers. Its `error` event carries a ServiceError; see `errorOf`. */
+  /** Makes a server-streaming call. Convert the ServiceError of its `error` event with `errorOf`. */
   serverStream<Req, Res>(method: Method<Req, Res>, request: Req, call: StreamTuning = {}): ClientReadableStream<Res> {
     return this.#client.makeServerStreamRequest(
       method.path,
@@ -216,7 +227,7 @@ export class Connection {
     );
   }
 
-  /** A stream both ways. Its `error` event carries a ServiceError; see `errorOf`. */
+  /** Makes a bidirectional streaming call. Convert the ServiceError of its `error` event with `errorOf`. */
   bidi<Req, Res>(method: Method<Req, Res>, call: StreamTuning = {}): ClientDuplexStream<Req, Res> {
     return this.#client.makeBidiStreamRequest(
       method.path,
@@ -227,10 +238,10 @@ export class Connection {
     );
   }
 
-  /** What the `error` event of a stream says, as our error. */
+  /** Converts an error from grpc-js into a SynodError. */
   errorOf(error: ServiceError): SynodError {
-    // Where grpc-js cannot decompress an answer, its status has neither a code nor a text, whatever its types say.
-    // And a stream also reports errors of Node, which have no trailers.
+    // Despite the types, any field may be missing. If grpc-js cannot decompress a response, the status has no code and
+    // no text, and streams also emit plain Node errors, which have no trailers.
     const {
       code: given,
       metadata,
@@ -247,7 +258,7 @@ export class Connection {
     });
   }
 
-  /** Ends the connection once no call of `unary` waits for its answer. */
+  /** Closes the connection as soon as no `unary` call is waiting for a response. */
   retire(): void {
     this.#isRetired = true;
     if (this.#unaryCalls === 0) this.close();

@@ -1,16 +1,23 @@
-/** Connections must leave descriptors for files, for the calls of the role itself, and for its other ports. */
+/**
+ * Limits incoming connections so that file descriptors remain for files, the role's outgoing calls and its other ports.
+ */
 import { readFileSync } from 'node:fs';
 import { SERVER_LIMITS } from './server/limits.ts';
 
-/** Read once, at the start: Node has raised it to the hard limit by then. */
+/**
+ * The process's limit of open files. Reading it once is enough, because Node raises it to the hard limit at startup.
+ */
 const DESCRIPTORS = descriptorsIn(ownLimits());
 
-/** How many connections clients may have, where the settings ask for `wanted`; and members at a port of their own. */
+/**
+ * Returns the connection limit: `wanted`, but at most a quarter of the file descriptors. It applies to all clients
+ * together, and separately to the port for members.
+ */
 export function connectionsMaxOf(wanted = SERVER_LIMITS.connectionsMax, descriptors = DESCRIPTORS): number {
   return Math.min(wanted, Math.ceil(descriptors / 4));
 }
 
-/** How many files a process may open, by the text of its limits; Infinity if that does not tell. */
+/** Parses the limit of open files from the text of `/proc/self/limits`. Returns Infinity if there is none. */
 export function descriptorsIn(limits: string): number {
   return Number(/^Max open files +(\d+)/m.exec(limits)?.[1] ?? Infinity);
 }
@@ -19,7 +26,7 @@ function ownLimits(): string {
   try {
     return readFileSync('/proc/self/limits', 'utf8');
   } catch {
-    // Only Linux has it.
+    // This file exists only on Linux.
     return '';
   }
 }

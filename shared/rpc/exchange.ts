@@ -1,22 +1,25 @@
-/** One request and its answer, in any version of HTTP. Pages that are written against this serve all versions. */
+/**
+ * One HTTP request and its response, independent of the HTTP version. Handlers written against it serve both HTTP/1 and
+ * HTTP/2.
+ */
 import type { Memory, Permit } from '../base/budget.ts';
 import { messageOf, SynodError } from '../base/errors.ts';
 import type { Log } from '../base/log.ts';
 import type { Timing } from '../base/timing.ts';
 
-/** By their names in lower case. */
+/** HTTP headers, with names in lower case. */
 export type PageHeaders = Readonly<Record<string, string>>;
 
 export interface Page {
-  /** Default 200. */
+  /** The HTTP status code. Default 200. */
   readonly code?: number;
-  /** Default plain text. */
+  /** The content type. Default: plain text. */
   readonly type?: string;
   readonly headers?: PageHeaders;
   readonly body: string | Buffer;
 }
 
-/** Returns a page, or answers by itself and returns undefined. */
+/** Returns the response, or writes it to the exchange directly and returns undefined. */
 export type Handler<E = Exchange> = (exchange: E) => Page | undefined | Promise<Page | undefined>;
 
 export interface Resources {
@@ -26,30 +29,33 @@ export interface Resources {
 
 interface Head {
   readonly method: string;
-  /** Path and query. Some proxies put the scheme and the host before them. */
+  /** The request target: path and query. Some proxies prefix it with the scheme and the host. */
   readonly target: string;
   readonly peer: string;
   readonly identity: unknown;
 }
 
-/** What a request takes beyond its body. */
+/** The memory that is charged for a request in addition to its body. */
 const REQUEST_BYTES = 8 * 1024;
-/** Answers up to this size are sent however short memory is. */
+/** Responses up to this size are sent even if the memory budget is exhausted. */
 const SMALL_ANSWER_BYTES = 128 * 1024;
 
-/** Its memory is given back when the answer is sent or the client has left. */
+/** An exchange releases its memory permits when the response has been sent or the client has disconnected. */
 export abstract class Exchange {
   readonly method: string;
   readonly path: string;
   readonly query: URLSearchParams;
   /** Address and port of the client. */
   readonly peer: string;
-  /** What the server found out about the connection when it was made. */
+  /** The client's identity, as the server determined it when the connection was made. */
   readonly identity: unknown;
-  /** Of the body, once it is read. Whoever then waits for long gives it back early. */
+  /**
+   * The memory permit for the request body, once that is read. A handler that then waits for a long time should release
+   * it early.
+   */
   permit: Permit | undefined;
   protected readonly resources: Resources;
-  /** Undefined once the exchange is over. */
+  /** The callbacks to run on close. Undefined once the exchange is closed. */
   #onClose: (() => void)[] | undefined = [];
 
   constructor({ method, target, peer, identity }: Head, resources: Resources) {
@@ -62,24 +68,26 @@ export abstract class Exchange {
     this.resources = resources;
   }
 
-  /** `name`: in lower case. */
+  /** Returns a request header. `name` must be in lower case. */
   abstract header(name: string): string | undefined;
-  /** Whether the head of the answer is sent. */
+  /** Whether the response headers have been sent. */
   abstract get hasBegun(): boolean;
-  /** Sends the head of the answer. */
+  /** Sends the status code and the response headers. */
   abstract begin(code: number, headers: PageHeaders): void;
-  /** A part of the answer. `onSent`: it has left; not called if the client has gone. */
+  /**
+   * Sends a part of the response body. `onSent` is called once the part is written, unless the client has disconnected.
+   */
   abstract write(bytes: Buffer, onSent?: () => void): void;
-  /** Ends the answer once all is written. */
+  /** Ends the response after all queued parts are written. */
   abstract end(): void;
-  /** Ends the answer in a way that shows the client that it is not whole. */
+  /** Aborts the response, so that the client can tell that it is incomplete. */
   protected abstract abort(): void;
-  /** Of the body; undefined if the client does not say. */
+  /** The length of the request body, or undefined if the client did not declare it. */
   protected abstract get length(): number | undefined;
-  /** Hands the body to `take`, piece by piece. Rejects with what that throws, or if the client leaves. */
+  /** Passes each chunk of the request body to `take`. Rejects if `take` throws or the client disconnects. */
   protected abstract read(take: (chunk: Buffer) => void): Promise<void>;
 
-  /** Whether the answer is sent or the client has left. */
+  /** Whether the response has been sent or the client has disconnected. */
   get isClosed(): boolean {
     return this.#onClose === undefined;
   }
@@ -95,7 +103,10 @@ export abstract class Exchange {
     for (const callback of callbacks) callback();
   }
 
-  /** Memory for making an answer, until the exchange closes at the latest. Undefined if other answers leave none. */
+  /**
+   * Reserves memory for building a response, or returns undefined if the budget is exhausted. The permit is released on
+   * close at the latest.
+   */
   reserve(bytes: number): Permit | undefined {
     const { answers } = this.resources.memory;
     const permit = bytes <= SMALL_ANSWER_BYTES ? answers.force(bytes) : answers.tryTake(bytes);
@@ -104,7 +115,8 @@ export abstract class Exchange {
   }
 
   /**
-   * Admits and reads the body. Throws INVALID_ARGUMENT if it is too long, and RESOURCE_EXHAUSTED without memory for it.
+   * Waits for memory and reads the request body. Throws INVALID_ARGUMENT if the body is too long, and
+   * RESOURCE_EXHAUSTED if no memory becomes free.
    */
   async body(client: string, bytesMax: number): Promise<Buffer> {
     const tooLong = (): Error => new SynodError('INVALID_ARGUMENT', `the body has more than ${bytesMax} bytes`);
@@ -112,7 +124,7 @@ export abstract class Exchange {
     if (expected > bytesMax) throw tooLong();
     const reserved = await this.#admit(client, REQUEST_BYTES + expected);
     try {
-      // One buffer, because a list of tiny chunks would take many times their bytes.
+      // Copy into one buffer, because a list of tiny chunks would use many times the memory of their content.
       const buffer = Buffer.allocUnsafe(expected);
       let size = 0;
       await this.read((chunk) => {
@@ -127,7 +139,7 @@ export abstract class Exchange {
     }
   }
 
-  /** The whole answer. */
+  /** Sends a complete response. */
   send({ code = 200, type = 'text/plain; charset=utf-8', headers, body }: Page): void {
     const bytes = typeof body === 'string' ? Buffer.from(body) : body;
     this.begin(code, {
@@ -141,7 +153,7 @@ export abstract class Exchange {
     this.end();
   }
 
-  /** Has the handler answer. Never rejects. */
+  /** Runs the handler and sends its response, or a 500 if it throws. Never rejects. */
   async serve(handler: Handler<this>, log: Log): Promise<void> {
     try {
       const page = await handler(this);
@@ -153,7 +165,9 @@ export abstract class Exchange {
     }
   }
 
-  /** While it waits, nothing is read, and flow control holds the client back. */
+  /**
+   * Waits up to `tickMs` for a memory permit. The body is not read meanwhile, so flow control holds the client back.
+   */
   #admit(client: string, bytes: number): Promise<Permit> {
     const { memory, timing } = this.resources;
     return new Promise((resolve, reject) => {

@@ -1,6 +1,6 @@
 /**
- * Turns a typed handler into a `Route` of the server. The guard checks the client's rights, decodes and encodes, and makes a status of
- * whatever the handler throws, now or later.
+ * Turns a typed handler into a `Route` of the server. The guard checks the caller's permissions, decodes requests,
+ * encodes responses, and converts anything that the handler throws or rejects with into a gRPC status.
  */
 import { InvariantError } from '../base/assert.ts';
 import { SynodError, messageOf } from '../base/errors.ts';
@@ -19,42 +19,54 @@ import type { CallListener, Route, ServedCall } from './server/call.ts';
 import type { CallStatus, Fields } from './server/response-headers.ts';
 import { decodedBytesOf } from '../wire/raw.ts';
 
-/** Unsent bytes at which a stream is full. */
+/** With this many unsent bytes, a stream counts as full, and `send` returns false. */
 const WINDOW_BYTES = 64 * 1024;
-/** A stream may last for ever, so it gives the permit of such a request back at once. */
+/**
+ * A server-streaming call releases the memory permit of a request up to this size immediately, because the stream may
+ * stay open indefinitely.
+ */
 const SMALL_REQUEST_BYTES = 4 * 1024;
 
-/** What is known of a call before its first message. */
+/** The information about a call that is available before its first message. */
 export interface CallHead extends Pick<Call, 'peer' | 'metadata'> {
   readonly path: string;
-  /** What the server found out about the connection when it was made. */
+  /** The client's identity, as the server determined it when the connection was made. */
   readonly identity: unknown;
 }
 
 export interface GuardOptions {
   readonly log: Log;
   readonly toStatus: (error: SynodError) => Status;
-  /** Of a unary call whose client gave no deadline. */
+  /** The deadline for a unary call whose client did not set one. */
   readonly deadlineMs: number;
-  /** A stream ends after about so long, so that clients spread over the members anew. Default: never. */
+  /** Streams are ended after about this time, so that clients reconnect and spread over the members. Default: never. */
   readonly streamAgeMsMax?: number;
-  /** The id for `CLUSTER_HEADER`. Default: none is sent. */
+  /** The cluster id to send in `CLUSTER_HEADER`. Default: none is sent. */
   readonly cluster?: string;
-  /** The process must end. */
+  /** Called when a handler throws an InvariantError. The process must then exit. */
   readonly onInvariant: (error: InvariantError) => void;
-  /** The caller, as far as it is known. Throws SynodError if it may not make this call. Default: everybody may. */
+  /**
+   * Authorizes a call, and returns the caller if it is known. Throws SynodError to refuse the call. Default: all calls
+   * are allowed.
+   */
   readonly admit?: (call: CallHead) => Caller | undefined;
-  /** The handler of a unary call has ended, even if its client has gone. `error` is undefined after a success. */
+  /**
+   * Called when the handler of a unary call has finished, even if the client has disconnected. `error` is undefined on
+   * success.
+   */
   readonly onHandled?: (call: CallHead, caller: Caller | undefined, error: unknown) => void;
-  /** A unary call was answered, with this status code. */
+  /** Called with the status code and duration of each finished unary call. */
   readonly onAnswered?: (method: string, code: number, ms: number) => void;
-  /** Gets the counts of each method. */
+  /** The map in which the guard keeps the statistics of each method. */
   readonly callCounts?: CallCounts;
 }
 
 type AnyMethod = Method<unknown, unknown> & { readonly counts: MethodCounts };
 
-/** Whose work a call is: that of a certificate, or of a connection where there is none. */
+/**
+ * Returns the key by which a call is attributed to a client: the name in its certificate, or else the connection's
+ * address.
+ */
 export function sourceOf({ identity, peer }: Pick<CallHead, 'identity' | 'peer'>, caller: Caller | undefined): string {
   return isCertified(identity, caller) ? caller.name : peer;
 }
@@ -66,7 +78,7 @@ function isCertified(identity: unknown, caller: Caller | undefined): caller is C
 export class Guard {
   readonly #options: GuardOptions;
   readonly #headers: Fields;
-  /** Unary calls whose handlers are at work, even if their clients have gone. */
+  /** The unary calls whose handlers are still running, even if their clients have disconnected. */
   readonly #calls: GuardedCall[] = [];
   readonly #streams = new Set<GuardedStream>();
   #isDraining = false;
@@ -84,7 +96,10 @@ export class Guard {
     return this.#streams.size;
   }
 
-  /** `handler` is of the kind that the method needs: `service` has had the compiler check that. */
+  /**
+   * Creates the route of a method. `handler` is untyped here, because `service()` has already type-checked it against
+   * the method.
+   */
   route<Req, Res>(typed: Method<Req, Res>, handler: unknown): Route {
     const counts = this.#options.callCounts?.get(typed.path) ?? new MethodCounts(typed);
     const method = { ...(typed as Method<unknown, unknown>), counts };
@@ -103,14 +118,17 @@ export class Guard {
     };
   }
 
-  /** Refuses new streams, and ends the open ones and the calls that wait for other clients. */
+  /**
+   * Begins a shutdown: refuses new streams, ends the open ones, and notifies calls that wait for other clients (see
+   * `onStopping`).
+   */
   drain(): void {
     this.#isDraining = true;
     for (const stream of [...this.#streams]) stream.fail(stopping());
     for (const call of [...this.#calls]) call.stop();
   }
 
-  /** Answers the calls in progress, which have had their time. */
+  /** Fails the unary calls that are still running at the end of the shutdown's grace period. */
   cutOff(): void {
     for (const { served, path } of [...this.#calls]) served.fail(this.#statusOf(stopping(), path));
   }
@@ -120,7 +138,7 @@ export class Guard {
     if (!this.#admit(call, method)) return;
     const began = performance.now();
     if (served.deadline === Infinity) served.deadline = began + this.#options.deadlineMs;
-    // Only on request: an answer without headers of its own is cheaper to send.
+    // Send the cluster header only if the client asked for it, because a response without custom headers is cheaper.
     if (this.#headers.length > 0 && call.metadata(CLUSTER_HEADER) !== undefined) served.start(this.#headers);
     served.onCancelled = () => call.cancel();
     call.began = began;
@@ -156,7 +174,7 @@ export class Guard {
   }
 
   #finish(method: AnyMethod, call: GuardedCall, error: unknown): void {
-    // The last call takes its place.
+    // Remove the call in constant time by moving the last call into its position.
     const last = this.#calls.pop() as GuardedCall;
     if (last !== call) this.#calls[(last.place = call.place)] = last;
     this.#options.onHandled?.(call, call.caller, error);
@@ -188,7 +206,7 @@ export class Guard {
     };
   }
 
-  /** Undefined if the stream was refused. */
+  /** Authorizes and registers a stream. Returns undefined if it was refused. */
   #open(method: AnyMethod, served: ServedCall): GuardedStream | undefined {
     const stream = new GuardedStream(served, method, (error) => this.#statusOf(error, method.path));
     if (!this.#admit(stream, method)) return undefined;
@@ -199,12 +217,15 @@ export class Guard {
       this.#streams.delete(stream);
       method.counts.ended(stream.code);
     });
-    // At once, so that the client knows that it is connected before there is anything to say.
+    // Send the response headers now, so that the client knows that it is connected even before the first message.
     served.start(this.#headers);
     return stream;
   }
 
-  /** Give or take a tenth, so that not all clients come back at once. */
+  /**
+   * Starts the timer that ends a stream at its maximum age. It has 10% jitter, so that clients do not all reconnect at
+   * once.
+   */
   #age(stream: GuardedStream): NodeJS.Timeout | undefined {
     const { streamAgeMsMax: ageMs = Infinity } = this.#options;
     if (ageMs === Infinity) return undefined;
@@ -215,13 +236,14 @@ export class Guard {
     ).unref();
   }
 
-  /** False if the call was refused. */
+  /** Authorizes a call. If it is refused, this fails the call and returns false. */
   #admit(call: GuardedCall, { counts, responseStream }: AnyMethod): boolean {
     counts.started++;
     try {
       if (this.#isDraining) {
-        // A call that crosses GOAWAY on its way is served, because many clients never repeat a write. Clients of grpc-js
-        // get GOAWAY only once they have no calls, so theirs must end.
+        // During shutdown, still serve a unary call that was sent before the client saw GOAWAY, because many clients
+        // never retry a write. Calls from grpc-js are refused, because those clients get GOAWAY only once they have no
+        // calls left.
         if (responseStream || call.served.headers.isOfGrpcJs)
           throw new SynodError('UNAVAILABLE', 'this server is stopping').because('shutting-down');
         call.stop();
@@ -240,7 +262,7 @@ export class Guard {
     return callStatusOf(this.#options.toStatus(error instanceof SynodError ? error : this.#unforeseen(error, method)));
   }
 
-  /** What nobody foresaw goes to the log with its stack, and to the client without it. */
+  /** Logs an unexpected error with its stack, and returns a generic error for the client. */
   #unforeseen(error: unknown, method: string): SynodError {
     const stack = error instanceof Error ? error.stack : undefined;
     this.#options.log.error({ method, error: messageOf(error), stack }, 'a handler failed unexpectedly');
@@ -254,7 +276,7 @@ class GuardedCall implements Call, CallHead {
   readonly path: string;
   caller: Caller | undefined;
   isCancelled = false;
-  /** Of a unary call: when its handler was called, and where it stands among those at work. */
+  /** For a unary call: when its handler started, and its index in the guard's list of running calls. */
   began = 0;
   place = 0;
   #onCancelled: Set<() => void> | undefined;
@@ -313,7 +335,8 @@ class GuardedCall implements Call, CallHead {
       try {
         callback();
       } catch (error) {
-        // It is a fault of the process, and not of the connection that happens to be read now.
+        // This is a bug in the process. Rethrow it later, so that it is not blamed on the connection that is being read
+        // now.
         throwLater(error);
       }
     }
@@ -329,7 +352,7 @@ class GuardedCall implements Call, CallHead {
 class GuardedStream extends GuardedCall implements Stream<unknown> {
   unsentBytes = 0;
   onDrain: (() => void) | undefined;
-  /** Of its status, unless the handler ends it first. */
+  /** The status code for the statistics. It stays CANCELLED unless the server ends the stream first. */
   code = codeNumber('CANCELLED');
   readonly #method: AnyMethod;
   readonly #statusOf: (error: unknown) => CallStatus;
@@ -382,7 +405,8 @@ class GuardedStream extends GuardedCall implements Stream<unknown> {
   }
 
   readonly fail = (error: unknown): void => {
-    // The work of each message may fail. What nobody foresaw still goes to the log.
+    // The work for several messages can fail after the stream has ended. Ignore expected errors then, but still log
+    // unexpected ones.
     if (this.isCancelled && error instanceof SynodError) return;
     const status = this.#statusOf(error);
     this.code = status.code;
@@ -398,7 +422,7 @@ class GuardedStream extends GuardedCall implements Stream<unknown> {
     this.served.resume();
   }
 
-  /** Runs code of the handler, unless the stream is over. What it throws, now or later, fails the stream. */
+  /** Runs handler code unless the stream has ended. If the code throws or rejects, the stream fails. */
   attempt(work: () => void | Promise<void>): void | Promise<void> {
     if (this.isCancelled) return;
     try {
@@ -410,7 +434,7 @@ class GuardedStream extends GuardedCall implements Stream<unknown> {
   }
 }
 
-/** The next piece is produced when the one before has left. */
+/** Sends a large response piece by piece. Each piece is produced only after the previous one has been sent. */
 async function sendPieces({ length, pieces }: Pieces, call: GuardedCall, counts: MethodCounts): Promise<void> {
   const { served } = call;
   let goOn = (): void => undefined;
@@ -428,7 +452,10 @@ async function sendPieces({ length, pieces }: Pieces, call: GuardedCall, counts:
   else served.end();
 }
 
-/** A request that cannot be decoded comes as the error that says why (`served` in wire/raw.ts). */
+/**
+ * Decodes a request. The deserializer returns a SynodError for an invalid one (see `served` in wire/raw.ts), which is
+ * thrown here.
+ */
 function decoded(method: AnyMethod, bytes: Buffer, served: ServedCall): unknown {
   method.counts.receivedBytes += bytes.length;
   const request = method.requestDeserialize(bytes);

@@ -1,10 +1,13 @@
 /**
- * Credentials that guard the sockets of a channel against its peer. They are the only place where grpc-js shows its sockets.
+ * grpc-js credentials that protect this process from a misbehaving server. Credentials are the only hook through which
+ * grpc-js exposes its sockets.
  *
- * A socket ends with its channel. grpc-js leaves that to the peer: it waits for ever for a TLS handshake or the settings of HTTP/2, and it
- * closes only its own half of a connection. A peer that never answers would keep a descriptor of ours for each try.
+ * Sockets are destroyed when their channel closes. grpc-js leaves that to the peer: it waits forever for a TLS
+ * handshake or HTTP/2 settings, and only half-closes a connection. A peer that never responds would leak one of our
+ * file descriptors with each attempt.
  *
- * The peer may not push streams. grpc-js allows them and does not listen to them, so the error of one would end this process.
+ * Server push is disabled. grpc-js allows pushed streams but has no error listener on them, so an error on one would
+ * crash this process.
  */
 import http2 from 'node:http2';
 import type { ClientHttp2Session, ClientSessionOptions, IncomingHttpHeaders, OutgoingHttpHeaders } from 'node:http2';
@@ -18,8 +21,9 @@ export const GRACE_MS = 5_000;
 
 const guardedSockets = new WeakSet<object>();
 
-// grpc-js has no option against pushes and does not show its sessions, so the setting is added on its way to Node. It holds before the peer
-// has acknowledged it. Sessions on other sockets, such as those of an application that uses our client, stay as they are.
+// grpc-js has no option to disable push and does not expose its sessions, so `http2.connect` is patched to add the
+// setting. The setting takes effect even before the peer acknowledges it. Sessions on other sockets, such as those of
+// an application that uses our client, are not changed.
 const { connect } = http2;
 http2.connect = ((authority: string | URL, options?: ClientSessionOptions, listener?: () => void) => {
   const { createConnection: create, settings } = options ?? {};
@@ -28,7 +32,8 @@ http2.connect = ((authority: string | URL, options?: ClientSessionOptions, liste
   const createConnection: typeof create = (...args) => {
     const socket = create(...args);
     dialled.isGuarded = guardedSockets.has(socket);
-    // Node reads the settings after this. They are not copied, because a second copy of this module may wrap this function again.
+    // Node reads the settings after creating the connection. Change them in place, because a second copy of this module
+    // may have wrapped `http2.connect` too.
     if (dialled.isGuarded) settings.enablePush = false;
     return socket;
   };
@@ -38,7 +43,7 @@ http2.connect = ((authority: string | URL, options?: ClientSessionOptions, liste
 }) as typeof connect;
 
 interface Guards {
-  /** Nothing is sent to a peer on another machine. */
+  /** If true, refuses to send anything to a non-loopback address. */
   readonly isLoopbackOnly?: boolean | undefined;
 }
 
@@ -71,7 +76,10 @@ export class GuardedCredentials extends ChannelCredentials {
   }
 }
 
-/** grpc-js destroys a connector when its channel is closed, or has dropped the address. */
+/**
+ * Wraps a connector so that its sockets are destroyed with it. grpc-js destroys a connector when its channel closes or
+ * drops the address.
+ */
 function guarded(
   connector: experimental.SecureConnector,
   { isLoopbackOnly = false }: Guards,
@@ -82,7 +90,7 @@ function guarded(
     waitForReady: () => connector.waitForReady(),
     getCallCredentials: () => connector.getCallCredentials(),
     async connect(socket) {
-      // grpc-js destroys the socket after an error.
+      // Throwing is enough, because grpc-js then destroys the socket.
       if (isDestroyed) throw new Error('the channel is closed');
       if (isLoopbackOnly) requireLoopback(socket);
       sockets.add(socket.once('close', () => sockets.delete(socket)));
@@ -105,18 +113,18 @@ function guarded(
 const OUTLIVE_MS = 1_000;
 
 /**
- * Calls on this session take no compressed answers, and say so: a few kilobytes would become megabytes, which flow control does not see.
- * A call fails if its answer is compressed all the same.
+ * Refuses compressed responses on this session: a few kilobytes could inflate to megabytes, which flow control does not
+ * account for. Requests advertise this, and a call fails if its response is compressed anyway.
  */
 function guardSession(session: ClientHttp2Session): void {
   let isKept = false;
   const request = session.request.bind(session);
   session.request = (headers, options) => {
-    // Not before, because grpc-js removes all listeners once the session is connected.
+    // Add the listener only at the first request, because grpc-js removes all listeners when the session connects.
     if (!isKept) outliveStreams(session);
     isKept = true;
     const stream = request({ ...(headers as OutgoingHttpHeaders), 'grpc-accept-encoding': 'identity' }, options);
-    // This listener comes before those of grpc-js.
+    // This listener runs before those of grpc-js, so grpc-js never sees the encoding and does not decompress.
     stream.once('response', (answer: IncomingHttpHeaders) => {
       if ('grpc-encoding' in answer) answer['grpc-encoding'] = 'identity';
     });
@@ -125,8 +133,9 @@ function guardSession(session: ClientHttp2Session): void {
 }
 
 /**
- * Keeps the native part of a connected session until its streams are freed. Node frees them a tick after they end, and aborts the process if
- * it collects the session before that while one still holds headers, as after an invalid header.
+ * Works around a crash in Node by keeping a closed session's native handle alive until its streams are freed. Node
+ * frees streams a tick after they end. It aborts the process if the session is collected first while a stream still
+ * holds headers, as after an invalid header.
  */
 function outliveStreams(session: ClientHttp2Session): void {
   const key = Object.getOwnPropertySymbols(session).find(({ description }) => description === 'kHandle');

@@ -1,4 +1,7 @@
-/** gRPC's health service. It speaks for the whole server, whose name is empty. */
+/**
+ * The standard gRPC health service. It reports only on the whole server, which clients request with an empty service
+ * name.
+ */
 import { SynodError } from '../base/errors.ts';
 import type { Stream } from '../wire/calls.ts';
 import { HealthCheckResponse_ServingStatus as Status, HealthService } from '../wire/gen/health/v1/health.ts';

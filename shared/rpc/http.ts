@@ -1,6 +1,6 @@
 /**
- * The one server for HTTP/1: the pages of a role, JSON at the port of a store, the console and the scaler. It listens
- * on a port of its own, or takes connections that the gRPC server has accepted.
+ * The HTTP/1 server behind a role's admin endpoints, a store's JSON API, the console and the scaler. It either listens
+ * on its own port or takes over connections that the gRPC server has accepted.
  */
 import { createServer } from 'node:http';
 import type { IncomingMessage, Server, ServerResponse } from 'node:http';
@@ -31,14 +31,14 @@ export type { Page };
 export type HttpHandler = Handler<Http1Exchange>;
 
 export interface HttpOptions {
-  /** By path. */
+  /** The handlers, by exact path. */
   readonly routes: Readonly<Record<string, HttpHandler>>;
-  /** For all other paths. Default: 404. */
+  /** The handler for all other paths. Default: respond with 404. */
   readonly otherwise?: HttpHandler;
   readonly log: Log;
   /** Default: no TLS. */
   readonly tls?: HttpTls | undefined;
-  /** A role gives its own, and its timing. */
+  /** The memory budget and timing of the role. Other programs omit them and get defaults. */
   readonly memory?: Pick<Memory, 'requests' | 'answers'> | undefined;
   readonly timing?: Timing | undefined;
   /** Called once, when the server closes. */
@@ -46,20 +46,22 @@ export interface HttpOptions {
 }
 
 export interface HttpTls {
-  /** As they are now. */
+  /** Returns the TLS options with the current certificates. */
   readonly options: () => TlsOptions;
-  /** Whether a connection may go on after its handshake. Default: each may. */
+  /**
+   * Called after the handshake. If it returns false, the connection is closed. Default: all connections are accepted.
+   */
   readonly admits?: (socket: TLSSocket) => boolean;
 }
 
-/** Of a port of its own, so that descriptors are left for files. */
+/** Maximum number of connections when the server listens on its own port. This leaves descriptors for files. */
 const CONNECTIONS_MAX = 256;
-/** Requests that a connection may send before it has their answers. Node would keep any number. */
+/** Maximum number of pipelined requests that may wait on one connection. Node itself has no limit. */
 const PIPELINED_MAX = 16;
-/** Of a program that is no role. */
+/** The memory budget of a server that is not part of a role. */
 const MEMORY_BYTES = 256 * 1024 * 1024;
 
-/** Listens at `address`, which `setting` names. Throws what `bindError` returns. */
+/** Starts a server at `address`. If it cannot listen, throws an error from `bindError` that names `setting`. */
 export async function serveHttp(options: HttpOptions, address: HostPort, setting = '--http'): Promise<HttpServer> {
   const server = new HttpServer(options);
   await server.listen(address, setting);
@@ -70,7 +72,7 @@ export class HttpServer {
   readonly #options: HttpOptions;
   readonly #resources: Resources;
   readonly #server: Server;
-  /** Also those within their handshake, which Node's own list lacks. */
+  /** All accepted sockets. Node's own list omits those that are still in the TLS handshake. */
   readonly #accepted = new Set<Socket>();
   readonly #identities = new WeakMap<Socket, unknown>();
   readonly #pipelined = new WeakMap<Socket, number>();
@@ -96,7 +98,7 @@ export class HttpServer {
       else boundWrites(socket, false);
     });
     this.#server.on('connection', (socket: Socket) => {
-      // Finds out about a client that has vanished while nothing was sent to it.
+      // TCP keepalive detects a client that has vanished while nothing was being sent to it.
       socket.setKeepAlive(true, timing.stallMs);
       this.#accepted.add(socket.once('close', () => this.#accepted.delete(socket)));
     });
@@ -125,28 +127,28 @@ export class HttpServer {
   }
 
   /**
-   * Serves a connection that another server has accepted and counts. It stays open while it is idle, as etcd's clients
-   * expect.
+   * Serves a connection that another server has accepted and counts against its own limit. Idle connections stay open,
+   * as etcd's clients expect.
    */
   take(socket: Socket, identity: unknown): void {
     if (this.#state === 'closed') return void socket.destroy();
     if (this.#state === 'new') {
       this.#state = 'open';
       this.#server.keepAliveTimeout = 0;
-      // Node looks after slow requests only from this event on.
+      // Node starts enforcing its request timeouts only on the `listening` event.
       this.#server.emit('listening');
     }
     this.#identities.set(socket, identity);
     this.#server.emit('connection', socket);
   }
 
-  /** New connections use the certificates of now. */
+  /** Reloads the TLS options, so that new connections use the current certificates. */
   renew(): void {
     const { tls } = this.#options;
     if (tls !== undefined && this.#server instanceof TlsServer) this.#server.setSecureContext(tls.options());
   }
 
-  /** Takes no more connections, and ends those without a request. */
+  /** Stops accepting connections, and closes the idle ones. */
   drain(): void {
     if (this.#state === 'closed') return;
     this.#state = 'closed';
@@ -154,7 +156,7 @@ export class HttpServer {
     this.#options.onClose?.();
   }
 
-  /** Cuts off all connections. */
+  /** Destroys all connections. */
   disconnect(): void {
     for (const socket of this.#accepted) socket.destroy();
   }
@@ -165,8 +167,8 @@ export class HttpServer {
   }
 
   /**
-   * Node never closes a response that waits behind another when its connection ends, so nothing may be begun for it
-   * until then.
+   * Serves a pipelined request only after the responses before it are done. If the connection ends first, Node never
+   * emits `close` on a queued response, so anything started for it would leak.
    */
   #serveInOrder(request: IncomingMessage, response: ServerResponse): void {
     const { socket } = request;
@@ -179,7 +181,7 @@ export class HttpServer {
     if (count(1) > PIPELINED_MAX) socket.destroy();
     response.once('socket', () => {
       count(-1);
-      // Node has yet to finish handing the socket over.
+      // Defer, because Node has not finished assigning the socket to the response yet.
       queueMicrotask(() => void this.#serve(request, response));
     });
   }
@@ -194,7 +196,10 @@ export class HttpServer {
     await exchange.serve(handler, log);
   }
 
-  /** By the same rule as in HTTP/2. A quiet watch has nothing to send, and stays. */
+  /**
+   * Disconnects a client that stops reading its response, by the same rule as for HTTP/2. An idle watch has no unsent
+   * data and is not affected.
+   */
   #evictIfStalled(socket: Socket, response: ServerResponse): void {
     const { memory, timing } = this.#resources;
     const pulse = new Pulse(socket, serverLimitsOf(timing), performance.now());
@@ -218,12 +223,15 @@ function notFound(routes: HttpOptions['routes']): Page {
 export class Http1Exchange extends Exchange {
   readonly request: IncomingMessage;
   readonly response: ServerResponse;
-  /** Of the parts of the answer that have not left. */
+  /** The memory permits for the parts of the response that are not sent yet. */
   readonly #permits = new Set<Permit>();
-  /** Writes, of which the first is under way. Node would join the writes of one tick into one chunk. */
+  /**
+   * The queue of writes; the first one is in progress. Writes are made one at a time, because Node would merge those of
+   * one tick into one chunk.
+   */
   readonly #writes = new Fifo<() => void>();
 
-  /** `identity`: what was given to `take` with the connection. */
+  /** `identity` is the value that was passed to `HttpServer.take` with the connection. */
   constructor(request: IncomingMessage, response: ServerResponse, identity: unknown, resources: Resources) {
     const { method = '', url = '', socket } = request;
     super({ method, target: url, peer: peerOf(socket), identity }, resources);
@@ -247,7 +255,7 @@ export class Http1Exchange extends Exchange {
     this.response.writeHead(code, headers);
   }
 
-  /** Each part is one chunk, because clients such as etcd3gw parse each chunk of a watch as one answer. */
+  /** Sends `bytes` as one HTTP chunk, because clients such as etcd3gw parse each chunk of a watch as one message. */
   write(bytes: Buffer, onSent?: () => void): void {
     if (this.isClosed) return;
     const permit = this.resources.memory.answers.force(bytes.length);

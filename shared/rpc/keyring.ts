@@ -1,30 +1,39 @@
-/** The secrets of clusters without TLS that this process operates. This is the one place that decides which address is sent which. */
+/**
+ * The secrets with which this process acts as an operator of clusters without TLS. Only this file decides which secret
+ * is sent to which address.
+ */
 import type { Metadata } from '@grpc/grpc-js';
 import { hostOf, isLoopback } from './loopback.ts';
 
 /** The header that holds the cluster's secret. */
 export const SECRET_HEADER = 'synod-secret';
-/** Comes with the secret where the caller is no member, and so has the limits of clients. */
+/** Sent with the secret by a caller that is not a member, so that the server applies its limits for clients. */
 export const OPERATOR_HEADER = 'synod-operator';
 
 type SecretFor = (address: string) => string | undefined;
 
 const sources = new Set<SecretFor>();
 
-/** From now on, a call to an address on loopback shows the secret that `source` has for it. Returns what ends that. */
+/**
+ * Registers a source of secrets. Calls to a loopback address then send the secret that `source` returns for it. Returns
+ * a function that unregisters the source.
+ */
 export function showSecrets(source: SecretFor): () => void {
   sources.add(source);
   return () => void sources.delete(source);
 }
 
-/** The latest source that has one counts. */
+/** Returns the secret for a loopback address. If several sources have one, the most recently registered wins. */
 export function secretFor(address: string): string | undefined {
   let secret: string | undefined;
   for (const source of sources) secret = source(address) ?? secret;
   return secret !== undefined && isLoopback(hostOf(address)) ? secret : undefined;
 }
 
-/** The headers of a call without TLS to this address. A member's have the secret already. */
+/**
+ * Adds the secret for `address` to the headers of a call without TLS, unless they already contain one, as a member's
+ * do.
+ */
 export function withSecret(headers: Metadata, address: string): Metadata {
   const secret = secretFor(address);
   if (secret === undefined || headers.get(SECRET_HEADER).length > 0) return headers;

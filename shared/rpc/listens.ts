@@ -1,8 +1,8 @@
-/** Finds out whether a server is there, without sending anything. */
+/** TCP probes that check whether a server is running, without sending it any data. */
 import { connect } from 'node:net';
 import type { Socket } from 'node:net';
 
-/** Whether something takes connections at `host:port` within `timeoutMs`. Never rejects. */
+/** Whether `host:port` accepts a TCP connection within `timeoutMs`. Never rejects. */
 export function listens(address: string, timeoutMs = 2_000): Promise<boolean> {
   return probe(address, timeoutMs, (_socket, yes) => {
     yes();
@@ -10,8 +10,8 @@ export function listens(address: string, timeoutMs = 2_000): Promise<boolean> {
 }
 
 /**
- * Like `listens`, but false for a process that is frozen, for which the system still takes connections. Only one that runs greets a caller,
- * or closes its side after the caller has. That needs no credentials.
+ * Like `listens`, but false for a frozen process, whose connections the kernel still accepts. Only a running process
+ * sends data, or closes its side after we close ours. This needs no credentials.
  */
 export function responds(address: string, timeoutMs = 2_000): Promise<boolean> {
   return probe(address, timeoutMs, (socket, yes) => {
@@ -32,10 +32,12 @@ function probe(
       socket.destroy();
       resolve(yes);
     };
-    // After a stall, the timer runs before a connection that was made long ago is seen.
+    // If this process was paused, the timeout fires before a pending `connect` event. `setImmediate` lets that event go
+    // first.
     socket.once('error', answer(false)).once('timeout', () => setImmediate(answer(false)));
     socket.once('connect', () => {
-      // The system may pick the very port that is probed as the source, and TCP then connects the socket to itself.
+      // Detect a TCP self-connection: the kernel can pick the probed port as the source port, and then connects the
+      // socket to itself.
       if (socket.localPort === socket.remotePort && socket.localAddress === socket.remoteAddress) answer(false)();
       else onConnect(socket, answer(true));
     });

@@ -1,4 +1,6 @@
-/** How a role shows that it is a member, by its settings. */
+/**
+ * Chooses from the settings how a role authenticates as a member: with TLS certificates or with the cluster's secret.
+ */
 import { isIP } from 'node:net';
 import { SynodError } from '../base/errors.ts';
 import type { Log } from '../base/log.ts';
@@ -24,7 +26,10 @@ export interface MembershipConfig extends Partial<TlsConfig> {
 const GET_CREDENTIAL =
   'Run synodctl init, and start the member with the settings that it writes; or give it tls.cert, tls.key and tls.ca of your own (docs/run/security.md)';
 
-/** `onRenewed`: there are new certificates for new connections. Throws SynodError if the settings or the files cannot be used. */
+/**
+ * Creates the role's `Membership`. `onRenewed` is called when new certificates have been loaded. Throws SynodError if
+ * the settings or files are unusable.
+ */
 export function membershipOf(
   config: MembershipConfig,
   self: Header,
@@ -43,7 +48,10 @@ export function membershipOf(
   return new MembershipSecret(config.secret);
 }
 
-/** The setting that reaches beyond this machine, if one does. The name of another member is judged at each connection, by its address. */
+/**
+ * Describes the first setting with a non-loopback address, if there is one. Host names of other members are not checked
+ * here, but on each connection.
+ */
 function beyondLoopback(config: MembershipConfig): string | undefined {
   for (const name of ['listen', 'http'] as const) {
     const at = config[name];
@@ -58,7 +66,7 @@ function beyondLoopback(config: MembershipConfig): string | undefined {
   return undefined;
 }
 
-/** `expiresAt`: milliseconds since 1970. */
+/** Registers the metric for certificate expiry. `expiresAt` returns milliseconds since 1970. */
 export function exposeExpiry(metrics: Metrics, expiresAt: () => number): void {
   metrics.gaugeOf(
     `synod_${metrics.role}_certificate_expiry_timestamp_seconds`,

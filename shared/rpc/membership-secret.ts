@@ -1,4 +1,7 @@
-/** A cluster without TLS, which runs on loopback. Whoever shows its generated secret is a member or an operator; everybody else is a client. */
+/**
+ * Authentication for a cluster on loopback without TLS. A caller that sends the cluster's secret is a member or an
+ * operator. A caller without one is a client.
+ */
 import { timingSafeEqual } from 'node:crypto';
 import { SynodError } from '../base/errors.ts';
 import { ANONYMOUS, SECRET_HOLDER } from '../wire/codec/header.ts';
@@ -25,7 +28,7 @@ export class MembershipSecret implements Membership {
     this.#bytes = Buffer.from(secret);
   }
 
-  /** What this process sends with its calls to other members. */
+  /** Returns the channel options for calls to other members: send the secret, and only over loopback. */
   towards(): { readonly headers: Readonly<Record<string, string>>; readonly isLoopbackOnly: true } {
     return { headers: { [SECRET_HEADER]: this.#secret }, isLoopbackOnly: true };
   }
@@ -48,7 +51,7 @@ export class MembershipSecret implements Membership {
 
   readonly pages = undefined;
 
-  /** The time shows only the length, which is the same for all generated secrets. */
+  /** Compares in constant time. The timing reveals only the length, which is the same for all generated secrets. */
   #isRight(given: string): boolean {
     const bytes = Buffer.from(given);
     return bytes.length === this.#bytes.length && timingSafeEqual(bytes, this.#bytes);

@@ -1,4 +1,4 @@
-/** How members show one another who they are: with certificates, or on loopback with a generated secret. */
+/** How members authenticate one another: with TLS certificates, or on loopback with a generated secret. */
 import type { Caller, Role } from '../wire/codec/header.ts';
 import type { Rights } from '../wire/rights.ts';
 import type { SecuredPages } from './admin.ts';
@@ -8,31 +8,33 @@ import type { ChannelOptions } from './link/channel.ts';
 import type { ServeOptions } from './serve.ts';
 import type { Identities } from './tls/identity.ts';
 
-/** A role that serves; a client is no member. */
+/** The role of a cluster member: acceptor, proposer or learner. */
 export type MemberRole = Exclude<Role, 'client'>;
 
 export type Towards = Pick<ChannelOptions, 'headers' | 'secure' | 'portOffset' | 'isLoopbackOnly'>;
 
 export interface Membership {
-  /** Reads the cluster's own certificates. Undefined without TLS. */
+  /** The parser for the identities in the cluster's certificates. Undefined without TLS. */
   readonly identities?: Identities;
-  /** For connections to a member. Without `id`, every member of the role is right. */
+  /**
+   * Returns the channel options for connecting to a member. If `id` is undefined, any member of that role is accepted.
+   */
   readonly towards: (role: MemberRole, id: number | undefined) => Towards;
   /**
-   * The caller, as far as its credential proves who it is. Throws PERMISSION_DENIED if it may not make this call. `rights`: default those of
-   * the roles' own services.
+   * Authorizes a call, and returns the caller that its credential identifies. Throws PERMISSION_DENIED if the call is
+   * not allowed. `rights` defaults to the permissions of the roles' own services.
    */
   readonly admit: (call: CallHead, rights?: Rights) => Caller | undefined;
-  /** Where a role is served whose gRPC address is this one. */
+  /** Returns the ports to open for a role's gRPC address. With TLS, members have a second port. */
   readonly ports: (listen: HostPort) => readonly ServedPort[];
-  /** TLS of the admin pages; undefined: none. */
+  /** The TLS settings of the admin HTTP endpoints. Undefined without TLS. */
   readonly pages: SecuredPages | undefined;
-  /** The role ends. */
+  /** Stops background work, such as rereading certificates. Called when the role stops. */
   readonly close?: () => void;
 }
 
 export type ServedPort = Pick<ServeOptions, 'secured' | 'members'> & {
   readonly address: string;
-  /** Default: as the role says. */
+  /** Set for a port that only members use. Otherwise the role's own `facing` applies. */
   readonly facing?: 'roles';
 };

@@ -1,9 +1,15 @@
-/** What the server needs to know of generated code: the definitions of methods, and the types that follow from them. */
+/**
+ * The types that connect generated gRPC code to the server: method definitions, and the handler types derived from
+ * them.
+ */
 import type { ServiceDefinition } from '@grpc/grpc-js';
 import { messageOf, SynodError } from '../base/errors.ts';
 import type { BidiHandler, ServerStreamHandler, UnaryHandler } from '../wire/calls.ts';
 
-/** A method as generators describe it. The serializers decide whether messages travel decoded or as raw bytes. */
+/**
+ * A method definition as the code generator emits it. Its serializers decide whether handlers see decoded messages or
+ * raw bytes.
+ */
 export interface Method<Req, Res> {
   readonly path: string;
   readonly requestStream: boolean;
@@ -17,7 +23,7 @@ export interface Method<Req, Res> {
 type RequestOf<M> = M extends { readonly requestDeserialize: (bytes: Buffer) => infer Req } ? Req : never;
 type ResponseOf<M> = M extends { readonly responseDeserialize: (bytes: Buffer) => infer Res } ? Res : never;
 
-/** One handler for every method of a service; a method that takes a stream and answers once is not used in Synod. */
+/** One handler for each method of a service. Client-streaming methods are not supported, because Synod has none. */
 export type Handlers<S> = {
   readonly [K in keyof S]: S[K] extends { readonly requestStream: false; readonly responseStream: false }
     ? UnaryHandler<RequestOf<S[K]>, ResponseOf<S[K]>>
@@ -28,7 +34,7 @@ export type Handlers<S> = {
         : never;
 };
 
-/** A service with its handlers, its message types forgotten, as `serve` takes it. */
+/** A service and its handlers with the message types erased, in the form that `serve` takes. */
 export interface ServedService {
   readonly definition: ServiceDefinition;
   readonly handlers: Readonly<Record<string, unknown>>;
@@ -39,10 +45,13 @@ export function service<S>(definition: S, handlers: Handlers<S>): ServedService 
   return { definition: definition as ServiceDefinition, handlers };
 }
 
-/** A request of gRPC's own services names a service, a file or a symbol. */
+/** The size limit for health and reflection requests, which contain only the name of a service, file or symbol. */
 const SHORT_BYTES_MAX = 1_024;
 
-/** For gRPC's own services, whose clients need no credential. As with `served`, a request that cannot be read becomes an error. */
+/**
+ * Limits the request size of the health and reflection services, which need no credentials. As with `served`, an
+ * undecodable request is returned as a SynodError.
+ */
 export function withShortRequests(definition: ServiceDefinition): ServiceDefinition {
   return Object.fromEntries(
     Object.entries(definition).map(([name, method]) => {

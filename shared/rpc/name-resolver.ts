@@ -1,15 +1,24 @@
-/** Host names for the channels of grpc-js. Its own resolver starts a lookup for each channel, and drops the answer with the channel. */
+/**
+ * A grpc-js name resolver that uses the shared lookups of `names.ts`. The default resolver starts a lookup for each
+ * channel, and discards the result if the channel closes first.
+ */
 import { isIP } from 'node:net';
 import { Metadata, experimental, status } from '@grpc/grpc-js';
 import { FAILED } from './call-error.ts';
 import { lookUp } from './names.ts';
 
 const SCHEME = 'synod-name';
-/** From one lookup of a channel to its next. After failures it begins with the least and doubles. Milliseconds. */
+/**
+ * The bounds of the time between two lookups of a channel, in milliseconds. After a failure it starts at the minimum
+ * and doubles; after a success it is the maximum.
+ */
 const PAUSE_MS_MIN = 100;
 const PAUSE_MS_MAX = 1_000;
 
-/** What a channel to HOST:PORT is opened with. Also for IP addresses: grpc-js gives those to a channel that was just closed, which then dials for ever. */
+/**
+ * Returns the grpc-js target for `HOST:PORT` that selects this resolver. IP addresses use it too, because grpc-js's own
+ * resolver can deliver them to a channel that was just closed, which then redials forever.
+ */
 export function targetOf(address: string): string {
   const { host, port } = experimental.splitHostPort(address) ?? {};
   return host === undefined || port === undefined ? address : `${SCHEME}:${address}`;
@@ -18,7 +27,7 @@ export function targetOf(address: string): string {
 class NameResolver implements experimental.Resolver {
   readonly #address: string;
   readonly #listener: experimental.ResolverListener;
-  /** Cancels the lookup that is planned or under way, as far as this channel goes. */
+  /** Cancels the scheduled lookup, or makes this channel ignore the one in progress. */
   #cancel: (() => void) | undefined;
   #notBefore = 0;
   #failures = 0;
@@ -28,7 +37,7 @@ class NameResolver implements experimental.Resolver {
     this.#listener = listener;
   }
 
-  /** TLS takes the server's name from this. */
+  /** grpc-js derives the TLS server name from this authority. */
   static getDefaultAuthority(target: experimental.GrpcUri): string {
     return target.path;
   }
@@ -43,7 +52,7 @@ class NameResolver implements experimental.Resolver {
     };
   }
 
-  /** A channel that was idle goes on with the same resolver afterwards. */
+  /** Leaves the resolver usable, because grpc-js reuses it when an idle channel becomes active again. */
   destroy(): void {
     this.#cancel?.();
     this.#cancel = undefined;

@@ -1,26 +1,32 @@
 /**
- * Host names for channels, by the system's resolver. Channels are renewed within seconds: if each had its own lookup, a slower one would
- * never count, and lookups, which cannot be cancelled, would pile up.
- * Here a lookup belongs to the name, and serves whichever channels ask.
+ * DNS lookups through the system's resolver, shared by all channels. A stuck channel is replaced within seconds. If
+ * each channel had its own lookup, a slower lookup would never be used, and lookups would pile up because they cannot
+ * be cancelled.
  */
 import dns from 'node:dns';
 import type { LookupAddress } from 'node:dns';
 import { tracked } from '../process/lifecycle.ts';
 import { hostOf } from './loopback.ts';
 
-/** An answer is kept for as long as it took, up to this: the channel that gets it may be renewed before it has connected. Milliseconds. */
+/**
+ * A result is cached for as long as its lookup took, but at most this many milliseconds. The channel that asked may be
+ * replaced before it connects, and its successor should not have to wait again.
+ */
 const KEEP_MS_MAX = 5_000;
-/** libuv gives lookups half of its threads, and the disk the rest. Names that were not found last time leave one to the other names. */
+/**
+ * Maximum number of concurrent lookups of names that failed last time. libuv allows lookups half of its threads, and
+ * one of those is left free for other names.
+ */
 const ABSENT_AT_ONCE_MAX = Math.max(1, Math.ceil((Number(process.env['UV_THREADPOOL_SIZE']) || 4) / 2) - 1);
 
-/** None: the name was not found. */
+/** The result of a lookup. Empty if the name was not found. */
 type Addresses = readonly LookupAddress[];
 
 const lookups = new Map<string, { readonly answer: Promise<Addresses>; until: number }>();
 const absent = new Set<string>();
 const absentUnderWay = new Set<Promise<Addresses>>();
 
-/** At most one lookup of a name is under way. Never rejects. */
+/** Resolves a host name. Concurrent calls for the same name share one lookup. Never rejects. */
 export function lookUp(name: string): Promise<Addresses> {
   const known = lookups.get(name);
   if (known !== undefined && performance.now() < known.until) return known.answer;
@@ -48,7 +54,7 @@ async function askInTurn(name: string): Promise<Addresses> {
   return answer;
 }
 
-/** Whether a lookup of the host of HOST:PORT is under way, or took long and has just ended. */
+/** Whether a lookup of the host in `HOST:PORT` is in progress, or was slow and has only just finished. */
 export function isLookingUp(address: string): boolean {
   return performance.now() < (lookups.get(hostOf(address))?.until ?? 0);
 }

@@ -1,4 +1,7 @@
-/** gRPC's reflection service. Its libraries take as much memory as the rest of a role, so the first call loads them. */
+/**
+ * The standard gRPC reflection service. Its libraries are loaded on the first call, because they use as much memory as
+ * the rest of a role.
+ */
 import { EventEmitter } from 'node:events';
 import { readFile } from 'node:fs/promises';
 import type { MethodDefinition } from '@grpc/grpc-js';
@@ -14,7 +17,10 @@ interface LibraryMethod extends MethodDefinition<unknown, unknown> {
   readonly handle: (duplex: EventEmitter) => void;
 }
 
-/** `file` has a FileDescriptorSet. Only the services in `names` are listed. */
+/**
+ * Returns the reflection services for `file`, which contains a FileDescriptorSet. Only the services in `names` are
+ * listed.
+ */
 export function reflectionServices(file: string, names: readonly string[]): ServedService[] {
   let library: Promise<ReadonlyMap<string, LibraryMethod>> | undefined;
   const load = (): Promise<ReadonlyMap<string, LibraryMethod>> =>
@@ -59,7 +65,10 @@ async function loadLibrary(file: string, names: readonly string[]): Promise<Read
   return methods;
 }
 
-/** The library's handlers expect a stream of Node. The result takes each request, and then undefined for the end. */
+/**
+ * Adapts our stream to the Node-style stream that the library's handler expects. Call the returned function with each
+ * request, and with undefined at the end.
+ */
 function open(method: LibraryMethod, stream: Stream<Buffer>): (request: Buffer | undefined) => void {
   const duplex = Object.assign(new EventEmitter(), {
     write: (answer: unknown) => stream.send(method.responseSerialize(answer)) || stream.pause(),

@@ -1,4 +1,6 @@
-/** A gRPC server as every role runs one: guarded handlers, limits, health, reflection on request, and an end in order. */
+/**
+ * Assembles the gRPC server of a role: guarded handlers, limits, health, optional reflection, and graceful shutdown.
+ */
 import type { TlsOptions } from 'node:tls';
 import type { Route } from './server/call.ts';
 import { GrpcServer } from './server/server.ts';
@@ -18,50 +20,60 @@ import { Admission } from './server/admission.ts';
 import { SERVER_LIMITS } from './server/limits.ts';
 import { SynodError } from '../base/errors.ts';
 
-/** Before the end of the grace, for answers that say so. */
+/**
+ * Calls that are still running this long before the grace period ends are failed, so that their status can still be
+ * sent.
+ */
 const LAST_WORDS_MS = 100;
-/** Connections of clients that have no call for so long are ended. Milliseconds. */
+/** A client connection without calls for this many milliseconds is closed. */
 const IDLE_MS_MAX = 300_000;
 
 /** The settings of a role that limit connections. */
 export type LimitSettings = Readonly<Record<'connections.max' | 'connection.calls.max', number>>;
 
-/** TLS of a server, and what its calls say of their callers (`CallHead.identity`). */
+/** The TLS settings of a server. `identify` supplies `CallHead.identity` for each connection. */
 export interface SecuredServer extends Required<Pick<GrpcServerOptions, 'identify'>> {
-  /** As they are now. */
+  /** Returns the TLS options with the current certificates. */
   readonly tls: () => TlsOptions;
 }
 
 export type ServerCounts = Pick<GrpcServer, 'connections' | 'refusals'>;
 
 export interface ServeOptions extends Pick<GuardOptions, 'log'>, Partial<Omit<GuardOptions, 'log' | 'streamAgeMsMax'>> {
-  /** `127.0.0.1:7101`; port 0 takes a free one. */
+  /** The address to listen on, such as `127.0.0.1:7101`. Port 0 picks a free port. */
   readonly address: string;
-  /** The setting that says so, for messages. Default `--listen`. */
+  /** The name of the setting that holds `address`, for error messages. Default `--listen`. */
   readonly setting?: string;
   readonly services: readonly ServedService[];
-  /** Which peers connect to this port. Clients are limited in ways that would only break the long streams between roles. */
+  /**
+   * Who connects to this port. The limits on age and idle time apply only to `clients`, because they would break the
+   * long-lived streams between roles.
+   */
   readonly facing: 'clients' | 'roles';
   /**
-   * Milliseconds after which a client connection takes no new call, and a stream ends with a status; clients connect anew and so
-   * spread. Default one hour; Infinity: never. Only where `facing` is `clients`: the streams between roles last.
+   * After this many milliseconds, a client's connection takes no new calls and a stream is ended, so that clients
+   * reconnect and spread over the members. Default one hour; Infinity turns it off. Applies only if `facing` is
+   * `clients`.
    */
   readonly connectionAgeMsMax?: number;
-  /** Default: what members send each other. */
+  /** The size limit of a request message. Default: the limit for messages between members. */
   readonly messageBytesMax?: number;
-  /** A file with a FileDescriptorSet; given, the server answers gRPC reflection from it. */
+  /** A file with a FileDescriptorSet. If it is given, the server offers gRPC reflection. */
   readonly reflectionFile?: string;
-  /** What the calls of each method pass through. Default: nothing. */
+  /** Wraps the route of each method, for fault injection. Default: no wrapper. */
   readonly around?: (path: string, route: Route) => Route;
   readonly limits?: Partial<LimitSettings>;
-  /** Shared with the other servers of the process. Default: this one has the whole budget. */
+  /** The admission control that the servers of this process share. Default: a new one with the whole memory budget. */
   readonly admission?: Admission;
   readonly tenant?: GrpcServerOptions['tenant'];
   readonly opening?: GrpcServerOptions['opening'];
-  /** Certificates. Default: no TLS. */
+  /** The TLS settings. Default: no TLS. */
   readonly secured?: SecuredServer;
   readonly members?: NonNullable<GrpcServerOptions['members']>;
-  /** Answers what is no gRPC, in any version of HTTP, with the methods of this server at hand. Default: it is refused. */
+  /**
+   * Creates the handler for requests that are not gRPC, in any HTTP version. It gets this server's routes, so that it
+   * can call them. Default: such requests are refused.
+   */
   readonly http?: ((routes: ReadonlyMap<string, Route>) => Handler) | undefined;
 }
 
@@ -69,21 +81,24 @@ export interface RunningServer {
   /** The address with the port that was bound. */
   readonly address: string;
   readonly port: number;
-  /** Unary calls whose handlers are at work. */
+  /** The number of unary calls whose handlers are running. */
   readonly calls: number;
   readonly streams: number;
   readonly counts: ServerCounts;
-  /** Sets what gRPC health says of the whole server (service name empty). It begins as NOT_SERVING. */
+  /** Sets the status that the gRPC health service reports. It is NOT_SERVING at first. */
   setServing(serving: boolean): void;
-  /** New connections use the certificates of now. */
+  /** Reloads the TLS options, so that new connections use the current certificates. */
   renew(): void;
-  /** Clients that may have come through a balancer are told to connect again. */
+  /** Sends GOAWAY to clients that may have come through a load balancer, so that they reconnect to another member. */
   refer(): void;
   /** Stops taking calls, ends streams, waits up to `graceMs` for calls in progress, then cuts them off. Never fails. */
   close(graceMs: number): Promise<void>;
 }
 
-/** Binds and serves. Throws UNAVAILABLE when the address is in use or does not exist yet, RESOURCE_EXHAUSTED without descriptors, FAILED_PRECONDITION when it can never be bound. */
+/**
+ * Starts a server. Throws UNAVAILABLE if the address is in use or does not exist yet, RESOURCE_EXHAUSTED if no file
+ * descriptor is left, and FAILED_PRECONDITION if the address can never be bound.
+ */
 export async function serve(options: ServeOptions): Promise<RunningServer> {
   const {
     around = (_path: string, route: Route): Route => route,
@@ -112,7 +127,7 @@ export async function serve(options: ServeOptions): Promise<RunningServer> {
     options.reflectionFile === undefined
       ? []
       : reflectionServices(options.reflectionFile, listedServices(options, health.service));
-  // gRPC's own services are open to everybody, also while the server stops.
+  // Health and reflection get their own guard, so that they need no credentials and keep working during shutdown.
   const open = routesOf(new Guard(basics), [health.service, ...reflection]);
   for (const [path, route] of [...routesOf(guard, options.services), ...open]) routes.set(path, around(path, route));
 
@@ -179,7 +194,8 @@ function serverOf(options: ServeOptions, ageMsMax: number, parts: GrpcServerOpti
     overloaded: callStatusOf(toStatus(overloaded)),
     errorFields: transportTrailers,
     onRefused: (peer, why, refusal) => {
-      // Lines are limited by their message, and a flood of one kind must not hide the others.
+      // The kind of refusal is part of the message because the logger rate-limits per message. A flood of one kind then
+      // cannot hide the others.
       log.warn(
         { peer, why, sinceStart: server.refusals.get(refusal) },
         `a connection was refused or ended: ${refusal}`,
@@ -208,7 +224,10 @@ async function bind(server: GrpcServer, address: string, setting: string): Promi
   }
 }
 
-/** The names of the services that somebody may call at this port. With TLS, members have a port of their own. */
+/**
+ * Returns the services that reflection lists at this port. Services for members are omitted if members use another
+ * port, as they do with TLS.
+ */
 function listedServices({ services, members }: ServeOptions, health: ServedService): string[] {
   const paths = [...services, health].flatMap(({ definition }) => Object.values(definition).map(({ path }) => path));
   const served = paths.filter((path) => members !== undefined || !isForMembers(path));

@@ -1,4 +1,4 @@
-/** How each address of a store is secured, and who its callers are. */
+/** Decides how each listen address of a store is secured, and how its clients are authenticated. */
 import { SynodError } from '../base/errors.ts';
 import type { Log } from '../base/log.ts';
 import { hostPortText } from '../process/config/values.ts';
@@ -16,7 +16,7 @@ import type { StoreTlsConfig } from './tls/store-certificates.ts';
 import { securePrivately } from './tls/tenants.ts';
 import type { PrivateStore } from './tls/tenants.ts';
 
-/** The settings of a learner. Other roles have none of them. */
+/** A learner's settings for the ports of its stores. Other roles have none of them. */
 export interface StoreDoorsConfig extends StoreTlsConfig {
   readonly 'etcd.listen'?: readonly ListenUrl[] | undefined;
   readonly 'etcd.metrics.listen'?: readonly ListenUrl[] | undefined;
@@ -34,10 +34,16 @@ export interface Door {
 export class StoreDoors {
   readonly #config: StoreDoorsConfig;
   readonly #membership: Membership;
-  /** Undefined: stores show the learner's certificate, and take those of the cluster. */
+  /**
+   * The certificates from `etcd.cert`. If undefined, stores present the learner's certificate and accept the cluster's
+   * client certificates.
+   */
   readonly #own: StoreCertificates | undefined;
 
-  /** `onRenewed`: there are new certificates for new connections. Throws SynodError if settings or files cannot be used. */
+  /**
+   * `onRenewed` is called when new certificates have been loaded. Throws SynodError if the settings or files are
+   * unusable.
+   */
   constructor(config: StoreDoorsConfig, membership: Membership, log: Log, onRenewed: () => void) {
     this.#config = config;
     this.#membership = membership;
@@ -56,7 +62,10 @@ export class StoreDoors {
     return cert !== undefined || (this.#hasMemberTls && !isInsecure) ? 'https' : 'http';
   }
 
-  /** Throws FAILED_PRECONDITION for a private store at an address without TLS. */
+  /**
+   * Returns the port options and the authorization check for one address. Throws FAILED_PRECONDITION for a private
+   * store at an address without TLS.
+   */
   at(listen: ListenUrl, store?: PrivateStore): Door {
     const address = hostPortText(listen);
     const isPlain = this.schemeAt(listen) === 'http';
@@ -77,7 +86,7 @@ export class StoreDoors {
     ];
     const cluster = identities && own && { secured: own, identities };
     const secured = store === undefined ? port.secured : securePrivately(port.secured, store, cluster);
-    // Many clients of etcd, and the proxies before it, stop at TLS 1.2.
+    // Allow TLS 1.2 by default, because many etcd clients and proxies do not support 1.3.
     const versions = {
       minVersion: this.#config['etcd.tls.min'] === 'TLS1.3' ? 'TLSv1.3' : 'TLSv1.2',
       ciphers: this.#config['etcd.ciphers'] ?? TLS12_CIPHERS,
@@ -93,7 +102,10 @@ export class StoreDoors {
     return this.#membership.pages !== undefined;
   }
 
-  /** `etcd.insecure` may be set only for the pages of monitors. That must not open the stores unnoticed. */
+  /**
+   * An operator may set `etcd.insecure` just to serve metrics over HTTP. Refuse to start if that would also turn off
+   * TLS on a store's port.
+   */
   #requireMeant(): void {
     const { 'etcd.listen': stores = [], 'etcd.metrics.listen': pages = [] } = this.#config;
     const isOpen = (at: ListenUrl): boolean => this.schemeAt(at) === 'http' && !isLoopback(at.host);

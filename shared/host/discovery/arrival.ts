@@ -1,12 +1,16 @@
 /**
- * Whether a member that has started is where the others are: they reach it, and it reaches whom they reach.
+ * A readiness check for a member that has just started: the other members can reach it, and it can reach every member
+ * that they can.
  *
- * A member that starts again may have another address, as every new pod in Kubernetes has, and names are cached on the way, often for
- * 30 s. Until then others dial the old address. If the member were ready before, a rolling restart would go on to the next one, and
- * two would be out of reach. So it asks those that do the same work, and those that dial it, whom they reach, until nothing is missing.
+ * A restarted member may have a new address, as every new pod in Kubernetes does, and DNS answers are often cached for
+ * 30 s. During that time the others still dial the old address. If the member reported ready too early, a rolling
+ * restart would stop the next one, and two members would be unreachable at once. So the member polls the `Status` of
+ * its peers, and of the members that dial it, until their links show nothing missing.
  *
- * Clients are sent to proposers and learners that are ready, so there only the word of others that are ready counts: two that start at
- * once never wait for each other, and one that is needed is ready soon after it reaches acceptors. Nobody is sent to acceptors, so they are patient.
+ * Proposers and learners get clients only while they are ready, so they consider only the reports of members that are
+ * ready themselves. Two that start together therefore never wait for each other, and one that is needed becomes ready
+ * soon after it reaches the acceptors. No clients are routed to acceptors, so an acceptor can afford to consider every
+ * report (`isPatient`).
  */
 import { messageOf } from '../../base/errors.ts';
 import type { SynodError } from '../../base/errors.ts';
@@ -18,45 +22,48 @@ import type { Header, Link, Process, Role } from '../../wire/gen/synod/v1/common
 import { DEFAULT_TIMING } from '../../base/timing.ts';
 import type { Timing } from '../../base/timing.ts';
 
-/** What a member says of itself, as far as it matters here. */
+/** The fields of a member's `Status` response that discovery uses. */
 export interface Said {
   readonly header?: Header | undefined;
   readonly process:
     (Partial<Pick<Process, 'configuration' | 'failedChecks'>> & { readonly notReady: readonly string[] }) | undefined;
-  /** How many logs it knows. */
+  /** The number of logs that the member knows. */
   readonly logs?: number;
-  /** Of an acceptor: whether it takes part. */
+  /** Only from an acceptor: whether it takes part in consensus. */
   readonly speaks?: boolean;
   readonly links: readonly Pick<Link, 'role' | 'id' | 'connected' | 'heardMsAgo'>[];
-  /** Of a learner. */
+  /** Only from a learner: its links to the proposers. */
   readonly proposers?: Said['links'];
 }
 
-/** A member that is asked. */
+/** Another member whose status can be requested. */
 export interface Asked {
   readonly role: RoleName;
   readonly id: number;
-  /** Its `Status`. */
+  /** Calls the member's `Status` method. */
   readonly status: (timeoutMs: number) => Promise<Said>;
 }
 
 export interface ArrivalOptions {
   readonly role: RoleName;
   readonly id: number;
-  /** Those to ask, as they are known now; undefined while nobody can be known yet. */
+  /** Returns the members to poll, or undefined while DNS has not answered yet. */
   readonly others: () => readonly Asked[] | undefined;
-  /** Whether this member reaches another one; undefined where it does not know of it. */
+  /** Whether this member is connected to the given one. Returns undefined if it does not know that member. */
   readonly reaches: (role: Role, id: number) => boolean | undefined;
-  /** Everybody's word counts, ready or not, and one of the others must answer. Default false. */
+  /** If true, reports of members that are not ready count too, and at least one member must respond. Default false. */
   readonly isPatient?: boolean;
-  /** Until the member reaches acceptors, its own network may be why nobody answers. */
+  /**
+   * Whether this member reaches enough acceptors. If it does not, its own network may be the reason that no other
+   * member responds.
+   */
   readonly reachesAcceptors: () => boolean;
   readonly clock: Clock;
   readonly timing?: Timing;
   readonly log: Log;
 }
 
-/** The longest pause of a connection between two attempts, with its jitter. Milliseconds. */
+/** The longest backoff between two connection attempts, including jitter, in milliseconds. */
 const BACKOFF_MS_MAX = 1_200;
 
 export class Arrival {
@@ -64,7 +71,7 @@ export class Arrival {
   readonly #timing: Timing;
   readonly #startedAt: number;
   #missing: string | undefined = 'the others were not asked yet whether they reach this start';
-  /** When it last reached too few acceptors. */
+  /** The last time at which this member reached too few acceptors. */
   #partitionedAt = -Infinity;
   #isAlone = false;
   #cancel = (): void => undefined;
@@ -76,7 +83,7 @@ export class Arrival {
     this.#startedAt = options.clock.now();
   }
 
-  /** Begins to ask. Once nothing was missing, nobody is asked any more. */
+  /** Starts polling the other members. Polling ends for good once nothing is missing. */
   start(): void {
     void this.#look();
   }
@@ -86,12 +93,12 @@ export class Arrival {
     this.#cancel();
   }
 
-  /** For readiness: true once it has arrived, and from then on; else what is missing. */
+  /** The readiness check: returns a description of what is missing, or true once polling has found nothing missing. */
   check(): true | string {
     return this.#missing ?? true;
   }
 
-  /** Never rejects. */
+  /** Polls the other members once, and schedules the next poll if something is still missing. Never rejects. */
   async #look(): Promise<void> {
     const { clock, log } = this.#options;
     const before = this.#missing;
@@ -120,18 +127,21 @@ export class Arrival {
     return answers.flat().find((missing) => missing !== undefined);
   }
 
-  /** True while it reaches too few acceptors, and briefly afterwards, because its connections to the others may still be backing off. */
+  /**
+   * True while this member reaches too few acceptors. It stays true briefly afterwards, because the connections to the
+   * other members may still be backing off.
+   */
   #mayBePartitioned(): boolean {
     const now = this.#options.clock.now();
     if (!this.#options.reachesAcceptors()) this.#partitionedAt = now;
     return now - this.#partitionedAt <= Math.min(this.#partitionedAt - this.#startedAt, BACKOFF_MS_MAX);
   }
 
-  /** What is missing by the word of another member; undefined when it cannot be reached. */
+  /** Returns what is missing according to the status of `other`, or undefined if `other` cannot be reached. */
   async #ask(other: Asked): Promise<string[] | undefined> {
     try {
       const said = await other.status(this.#timing.callMs / 2);
-      // Somebody else may have the address that the member had.
+      // Another process may have taken over the member's old address. Treat that as no response.
       const { header } = said;
       if (header !== undefined && (ROLES[header.role] !== other.role || header.id !== other.id)) return undefined;
       return this.#compare(other, said);
@@ -151,16 +161,17 @@ export class Arrival {
     const who = `${role} ${id}`;
     const uptimeMs = clock.now() - this.#startedAt;
     const { links, proposers = [] } = said;
-    // A learner that reaches no proposer, as when a cluster starts, loses nothing if the next one stops.
+    // Ignore the proposer links of a learner that reaches no proposer at all, as when a cluster starts. That learner
+    // loses nothing if a rolling restart stops the next proposer.
     return [...links, ...(proposers.some(({ connected }) => connected) ? proposers : [])].flatMap((link) => {
       if (ROLES[link.role] === self.role && link.id === self.id) {
-        // Acceptors need one another only while they start.
+        // Acceptors need their links to one another only while they start, so do not wait for such a link.
         if (role === 'acceptor') return [];
-        // What it heard before this start was said by the one before.
+        // A message older than this process's uptime came from the previous process with this id.
         const isHeard = link.connected && (link.heardMsAgo ?? 0) <= uptimeMs;
         return isHeard ? [] : [`${who} does not reach this start yet, maybe because its old address is cached`];
       }
-      // Those that do other work reach others for other reasons.
+      // Compare links only with members of the same role, because other roles need different connections.
       if (role !== self.role || !link.connected || reaches(link.role, link.id) !== false) return [];
       return [`${who} reaches ${ROLES[link.role] ?? 'member'} ${link.id}, and this start does not yet`];
     });

@@ -7,14 +7,14 @@ import type { Directory } from './directory.ts';
 import { DnsLookup } from './dns-lookup.ts';
 import { listens, responds } from '../../rpc/listens.ts';
 
-/** The settings of discovery, as roles have them. */
+/** The settings of a role that control discovery through DNS. */
 export interface DiscoveryConfig {
   readonly 'discovery.interval': number;
   readonly 'discovery.forget': number;
   readonly 'discovery.server': HostPort | undefined;
 }
 
-/** The directory of a setting. `role`, for the log, says whose members they are. */
+/** Creates the directory for a setting such as `--learners`. `role` names the role of the members in log lines. */
 export function directoryOf(list: MemberList, role: string, config: DiscoveryConfig, log: Log): Directory {
   if (isFixed(list)) return new FixedDirectory(list);
   return new DnsDirectory(list, role, {

@@ -1,6 +1,7 @@
 /**
- * Where the settings say that the members of a role are. A fixed list never changes. A list that DNS gives is asked for again and again: members come,
- * move, and are forgotten only after long, because DNS may be silent or late, and proves nothing about who is alive.
+ * The addresses of the members of one role, according to the settings. A fixed list never changes. A `dns:` list is
+ * polled, so members can appear and move. A member is forgotten only after a long time, because DNS can be down or
+ * stale, and does not show whether a member is alive.
  */
 import { SynodError, messageOf } from '../../base/errors.ts';
 import { everyMs } from '../../base/every.ts';
@@ -10,42 +11,48 @@ import { MEMBERS_MAX } from '../../membership/member-list.ts';
 import { dnsNameText, ID_MAX, memberNumber } from '../../process/config/values.ts';
 import type { DnsName } from '../../process/config/values.ts';
 
-/** Whoever keeps connections to the members. */
+/** The owner of the connections to the members, which is notified of changes. */
 export interface Watcher {
-  /** A member is new, or is somewhere else now. `address` undefined: it is forgotten. */
+  /** Called when a member appears or changes its address. `address` is undefined when the member is forgotten. */
   readonly onMember: (id: number, address: string | undefined) => void;
-  /** The member answers: it is not forgotten, whatever DNS says. */
+  /** Whether the member still responds. A member that responds is never forgotten, even if DNS stops listing it. */
   readonly answers: (id: number) => boolean;
 }
 
 export interface Directory {
-  /** Addresses by id, as they are known now. */
+  /** The currently known addresses, by member id. */
   readonly members: ReadonlyMap<number, string>;
-  /** The settings have the addresses themselves, and not a name for DNS. */
+  /** True if the settings list the addresses themselves instead of a DNS name. */
   readonly isFixed: boolean;
-  /** The list is fixed, or DNS has answered once, if only that there is nobody. */
+  /** True if the list is fixed or DNS has answered at least once, even with an empty result. */
   readonly isAsked: boolean;
-  /** Nobody else is to be expected: the list is fixed, or DNS answered for as long as a member is remembered. */
+  /**
+   * True once no further members are expected: the list is fixed, or DNS has been answering for as long as
+   * `discovery.forget`.
+   */
   readonly isSettled: boolean;
-  /** Why nobody may be known, for a person; undefined where nothing is wrong. */
+  /** A message for operators that explains why members may be missing. Undefined if nothing is wrong. */
   readonly trouble: string | undefined;
-  /** Begins to look. Those that are known already are not told again. */
+  /** Starts polling. The watcher is not notified of members that are already in `members`. */
   watch(watcher: Watcher): void;
   stop(): void;
 }
 
-/** What DNS says of one member. */
+/** The DNS records of one member. */
 export interface Named {
-  /** The name of the member's host: its first label ends in the member's number. */
+  /** The member's host name. Its first label ends in the member's id, as in `synod-learner-3`. */
   readonly target: string;
-  /** `host:port`, by IP address; none when the name has none now. */
+  /** The member's addresses as `ip:port`. Empty if the host name has no address at present. */
   readonly addresses: readonly string[];
 }
 
-/** DNS was silent, or has failed. So nothing is known, not even that there is nobody. */
+/** The DNS query timed out or failed. Unlike an empty answer, this says nothing about which members exist. */
 export class NoAnswer extends SynodError {}
 
-/** Asks DNS. Rejects when it gives no answer (`NoAnswer`), or names nobody. */
+/**
+ * Looks members up in DNS. `find` rejects with `NoAnswer` if DNS does not answer, and also rejects if DNS lists no
+ * member.
+ */
 export interface MemberLookup {
   find(name: DnsName): Promise<readonly Named[]>;
 }
@@ -54,9 +61,12 @@ export interface DiscoveryOptions {
   readonly intervalMs: number;
   readonly forgetMs: number;
   readonly lookup: MemberLookup;
-  /** Whether something takes connections at `host:port`. Never rejects. */
+  /** Whether `host:port` accepts TCP connections. Never rejects. */
   readonly listens: (address: string) => Promise<boolean>;
-  /** Whether a process there reacts to a connection, which a frozen one does not. Never rejects. */
+  /**
+   * Whether the process at `host:port` reacts to a connection. A frozen process accepts connections but does not react.
+   * Never rejects.
+   */
   readonly responds: (address: string) => Promise<boolean>;
   readonly clock: Clock;
   readonly log: Log;
@@ -74,28 +84,31 @@ export class FixedDirectory implements Directory {
   }
 
   watch(): void {
-    // Nothing ever changes.
+    // A fixed list has no changes to report.
   }
 
   stop(): void {
-    // Nothing runs.
+    // A fixed list has no timer to stop.
   }
 }
 
 interface Member {
   target: string;
   address: string;
-  /** Answers of DNS, one after the other, that did not name it. */
+  /** The number of consecutive DNS answers that did not list this member. */
   missed: number;
-  /** Other names have its number, and none has responded yet. */
+  /**
+   * True if several host names have this member's id and none of them has responded yet, so `target` may be the wrong
+   * one.
+   */
   isGuess: boolean;
 }
 
-/** How little a name shows of a member, the worst last. One that only listens may be busy. */
+/** The result of probing a host, from best to worst. A host that only accepts the connection may just be busy. */
 const SILENCE = { responds: 0, listens: 1, absent: 2 } as const;
 type Silences = ReadonlyMap<string, number>;
 
-/** Names in warnings that were said already: what DNS says is bounded here. */
+/** Maximum number of distinct warnings about DNS names. Each is remembered so that it is logged only once. */
 const SAID_MAX = 1_000;
 
 export class DnsDirectory implements Directory {
@@ -104,7 +117,10 @@ export class DnsDirectory implements Directory {
   readonly #role: string;
   readonly #options: DiscoveryOptions;
   readonly #known = new Map<number, Member>();
-  /** So many answers in a row that do not name a member let it be forgotten. Answers, not time: no answer proves nothing. */
+  /**
+   * A member is forgotten after this many consecutive DNS answers without it. Counting answers instead of time means
+   * that a DNS outage never makes a member disappear.
+   */
   readonly #missedMax: number;
   readonly #said = new Set<string>();
   #watcher: Watcher = { onMember: () => undefined, answers: () => false };
@@ -152,7 +168,7 @@ export class DnsDirectory implements Directory {
     this.#stopTicks();
   }
 
-  /** Asks DNS once; a question that is under way is not asked again. Never rejects. */
+  /** Queries DNS once, unless a query is already in progress. Never rejects. */
   async look(): Promise<void> {
     if (this.#isLooking || this.#isStopped) return;
     this.#isLooking = true;
@@ -168,7 +184,10 @@ export class DnsDirectory implements Directory {
     }
   }
 
-  /** How silent the names are that share a number whose member is not settled yet. */
+  /**
+   * Probes host names that end in the same member id, if it is not yet clear which one is the member. Returns the
+   * `SILENCE` value of each.
+   */
   async #silentRivals(found: readonly Named[]): Promise<Silences> {
     const open = found.flatMap((each) => {
       const id = memberNumber(each.target);
@@ -194,7 +213,7 @@ export class DnsDirectory implements Directory {
     for (const [id, { target, addresses }] of named) this.#meet(id, target, addresses);
     const trouble = this.#unmet(named);
     this.#setTrouble(trouble);
-    // Somebody is there whom nobody can reach yet: that is no proof of who else there is.
+    // While a listed member has no known address, the answer is incomplete and does not count towards `isSettled`.
     if (trouble === undefined) this.#answers++;
     for (const [id, member] of this.#known) {
       const target = named.get(id)?.target;
@@ -203,7 +222,10 @@ export class DnsDirectory implements Directory {
     }
   }
 
-  /** A name without an address now, as of a pod that is being made anew, leaves the member where it was. */
+  /**
+   * Records a new member or a new address. A name without an address, such as that of a pod being recreated, keeps its
+   * old address.
+   */
   #meet(id: number, target: string, addresses: readonly string[]): void {
     const before = this.#known.get(id);
     const [address] = addresses;
@@ -219,7 +241,7 @@ export class DnsDirectory implements Directory {
     this.#watcher.onMember(id, address);
   }
 
-  /** Why not everybody who is named is known. */
+  /** Explains why some members that DNS lists have no known address. Returns undefined if all have one. */
   #unmet(named: ReadonlyMap<number, Named>): string | undefined {
     const unmet = [...named].filter(([id]) => !this.#known.has(id)).map(([, { target }]) => target);
     if (unmet.length === 0) return undefined;
@@ -239,7 +261,7 @@ export class DnsDirectory implements Directory {
 
   #byId(found: readonly Named[], silent: Silences): Map<number, Named> {
     const named = new Map<number, Named>();
-    // Of two names with one number, a new one must not displace the member that is known.
+    // If two host names end in the same id, prefer the one that responds, and then the one that is already known.
     const known = new Set([...this.#known.values()].map(({ target }) => target));
     const isNew = ({ target }: Named): number => Number(!known.has(target));
     const silence = ({ target }: Named): number => silent.get(target) ?? 0;

@@ -1,6 +1,6 @@
 /**
- * Members by DNS: the SRV records of a service, and the addresses of the names in them. Asked with c-ares, which takes no thread of
- * the pool that journals sync with, as getaddrinfo would.
+ * Finds members in DNS: first the SRV records of a service, then the addresses of their targets. Queries use c-ares,
+ * because getaddrinfo would occupy the thread pool that journals need for their syncs.
  */
 import type { SrvRecord } from 'node:dns';
 import { Resolver } from 'node:dns/promises';
@@ -14,21 +14,33 @@ import { NoAnswer } from './directory.ts';
 import type { MemberLookup, Named } from './directory.ts';
 
 export interface DnsLookupOptions {
-  /** Default: the servers of this machine. */
+  /** The DNS server to query. Default: the servers configured on this machine. */
   readonly server?: HostPort | undefined;
-  /** What `/etc/resolv.conf` says of search domains. Default: the file, or nothing where a server is given. */
+  /**
+   * The content of `/etc/resolv.conf`, for its search domains. Default: the real file, or no search domains if `server`
+   * is given.
+   */
   readonly resolvConf?: string;
-  /** Reads that file again. Default: it is read only if neither `server` nor `resolvConf` is given. */
+  /**
+   * Reads `/etc/resolv.conf` again after a failed lookup. By default the file is read only if neither `server` nor
+   * `resolvConf` is given.
+   */
   readonly readAgain?: () => Promise<string>;
-  /** For callers that look only once: for so long from now, a query without an answer is made again. Milliseconds. Default 0. */
+  /**
+   * For callers that do not poll: queries that time out are retried until this many milliseconds after construction.
+   * Default 0.
+   */
   readonly patienceMs?: number;
 }
 
 const RESOLV_CONF = '/etc/resolv.conf';
-/** How long one server may take, and how often it is asked. */
+/** The timeout of one query to one server, and the number of tries per server. */
 const TIMEOUT_MS = 1_000;
 const TRIES = 2;
-/** Every so many lookups of a service ask for its full names in their order. */
+/**
+ * Every Nth lookup of a service ignores the name that worked last, and tries the search domains in their configured
+ * order.
+ */
 const IN_ORDER_EVERY = 5;
 
 export class DnsLookup implements MemberLookup {
@@ -37,7 +49,7 @@ export class DnsLookup implements MemberLookup {
   #isReading = false;
   #conf: string;
   #resolver: Resolver;
-  /** Under which full name the service was last found. */
+  /** For each service, the fully qualified name that last had records. */
   readonly #found = new Map<string, string>();
   readonly #lookups = new Map<string, number>();
   readonly #patientUntil: number;
@@ -51,7 +63,10 @@ export class DnsLookup implements MemberLookup {
     this.#resolver = resolverFor(server);
   }
 
-  /** Rejects with UNAVAILABLE when nobody is named, names too many, or DNS does not answer. */
+  /**
+   * Returns the members that DNS lists. Rejects with UNAVAILABLE if there are none or too many, or if DNS does not
+   * answer.
+   */
   async find(name: DnsName): Promise<readonly Named[]> {
     const service = name.host.startsWith('_') ? name.host : `_${name.service}._tcp.${name.host}`;
     const records = await this.#records(service).catch((error: unknown) => {
@@ -71,13 +86,16 @@ export class DnsLookup implements MemberLookup {
     );
   }
 
-  /** A resolver reads the file only once. But a role can start before the network is set up, and outlive a DNS server. */
+  /**
+   * Replaces the resolver if `/etc/resolv.conf` has changed. A resolver reads that file only once, but a role can start
+   * before the network is set up, and can outlive its DNS server.
+   */
   async #reread(): Promise<void> {
     if (this.#readAgain === undefined || this.#isReading) return;
     this.#isReading = true;
     const conf = await this.#readAgain().catch(() => '');
     this.#isReading = false;
-    // A file that cannot be read just now says nothing.
+    // An empty result means that the file could not be read, so keep the current settings.
     if (conf === this.#conf || conf === '') return;
     this.#conf = conf;
     this.#resolver = resolverFor(this.#server);
@@ -93,9 +111,10 @@ export class DnsLookup implements MemberLookup {
     let failure: NoAnswer | undefined;
     let mayGoOn = true;
     for (const name of names) {
-      // A later search domain may have the members of another cluster.
+      // After a failed query, skip the remaining search domains: one of them may list the members of another cluster.
       if (!mayGoOn && name !== found && (name !== service || isShort(service))) continue;
-      // Hardly any DNS has this name, and the question goes to servers outside, which may be out of reach.
+      // A name without a domain rarely exists, and the query is forwarded to external servers that may be unreachable.
+      // So its failure is neither retried nor reported.
       const isUnlikely = name === service && name !== found && isShort(service) && names.length > 1;
       const query = (): Promise<SrvRecord[]> => this.#resolver.resolveSrv(name);
       try {
@@ -112,12 +131,15 @@ export class DnsLookup implements MemberLookup {
         mayGoOn &&= isAbsent(error) || name === service;
       }
     }
-    // The name that was found before has said that it has no records now.
+    // If the name that worked before answered "no records", report that instead of the failure of another name.
     if (failure !== undefined && found === undefined) throw failure;
     throw new SynodError('UNAVAILABLE', `DNS has no SRV record of ${absent.join(', nor of ')}`);
   }
 
-  /** The last name that had records comes first, but not always: an earlier one may have had none just because its pods had no addresses yet. */
+  /**
+   * Returns the fully qualified names to try. The name that last had records usually comes first. Now and then the
+   * configured order is used, because an earlier name may have been empty only while its pods had no addresses.
+   */
   #namesToAsk(service: string): string[] {
     const names = fullNames(service, readSearch(this.#conf));
     const found = this.#found.get(service);
@@ -136,7 +158,10 @@ export class DnsLookup implements MemberLookup {
       }
   }
 
-  /** None where the name has none now, or DNS does not say: the others count all the same. */
+  /**
+   * Resolves `target` to IPv4 addresses, or else IPv6. Returns none if that fails, so that one bad name does not hide
+   * the other members.
+   */
   async #addresses(target: string, port: number): Promise<string[]> {
     for (const [family, open, close] of [
       [4, '', ''],
@@ -148,7 +173,7 @@ export class DnsLookup implements MemberLookup {
         );
         if (found.length > 0) return found.sort().map((ip) => `${open}${ip}${close}:${port}`);
       } catch (error) {
-        // A name that is not known by either family stays without an address until it is asked for again.
+        // Try IPv6 only if DNS answered that there is no IPv4 address. After any other error, wait for the next lookup.
         if (!isAbsent(error)) return [];
       }
     return [];
@@ -175,13 +200,13 @@ function isShort(service: string): boolean {
   return service.split('.').filter((label) => !label.startsWith('_')).length === 1;
 }
 
-/** DNS answered, and there is nothing. */
+/** Whether the error means that DNS answered and has no such record. */
 function isAbsent(error: unknown): boolean {
   const code = codeOf(error);
   return code === 'ENOTFOUND' || code === 'ENODATA';
 }
 
-/** `ETIMEOUT` and the like, as c-ares says it. */
+/** Returns the c-ares error code, such as `ETIMEOUT`. */
 function codeOf(error: unknown): string | undefined {
   const { code } = error as { readonly code?: unknown };
   return typeof code === 'string' ? code : undefined;
@@ -189,11 +214,11 @@ function codeOf(error: unknown): string | undefined {
 
 interface Search {
   readonly domains: readonly string[];
-  /** A name with at least so many dots is first taken for a full one. */
+  /** The `ndots` option: a name with at least this many dots is tried as it is before any search domain is appended. */
   readonly dots: number;
 }
 
-/** `search` and `ndots` of a resolv.conf: c-ares leaves them to its caller here. */
+/** Parses `search` and `ndots` from a resolv.conf, because Node's resolver does not apply them itself. */
 export function readSearch(conf: string): Search {
   let domains: string[] = [];
   let dots = 1;
@@ -206,7 +231,7 @@ export function readSearch(conf: string): Search {
   return { domains: domains.filter((domain) => domain !== ''), dots };
 }
 
-/** The names to ask for, in order, as the resolver of the C library would. */
+/** Returns the fully qualified names to query, in the order that the C library's resolver would use. */
 export function fullNames(name: string, { domains, dots }: Search): string[] {
   if (name.endsWith('.')) return [name.slice(0, -1)];
   const searched = domains.map((domain) => `${name}.${domain}`);
@@ -217,7 +242,7 @@ function systemConf(): string {
   try {
     return readFileSync(RESOLV_CONF, 'utf8');
   } catch {
-    // Not every system has one: names are then taken as they are.
+    // Some systems have no resolv.conf. Names are then queried without search domains.
     return '';
   }
 }

@@ -1,6 +1,7 @@
 /**
- * Finds the newest configuration when all acceptors that a process knows are gone (R17). Learners store it, and name it in their status.
- * But only acceptors are believed, so that only says whom to ask.
+ * R17: finds the newest configuration when all the acceptors that this process knows are gone. Learners store the
+ * configuration and report it in their status. Only acceptors are trusted, so a learner's report is just a hint about
+ * which acceptors to ask.
  */
 import { messageOf } from '../../base/errors.ts';
 import { addressesOf } from '../../membership/configuration.ts';
@@ -10,26 +11,31 @@ import { Member } from '../member.ts';
 import type { MemberPorts } from '../member.ts';
 import type { Asked } from './arrival.ts';
 
-/** Milliseconds for an answer. */
+/** The timeout of a `Status` call, in milliseconds. */
 const ANSWER_MS = 2_000;
-/** Checks under way at once. Each opens connections. */
+/** Maximum number of configurations that are checked at the same time. Each check opens its own connections. */
 const CHECKS_MAX = 4;
 
 export class Hearsay {
   readonly #host: MemberPorts;
   readonly #listed: ReadonlyMap<number, string>;
   readonly #onConfirmed: (newest: Configuration) => void;
-  /** The ids of the configurations whose members are being asked. */
+  /** The ids of the configurations that are being checked. */
   readonly #checking = new Set<string>();
 
-  /** `listed`: the acceptors in the settings. `onConfirmed`: acceptors name this configuration. */
+  /**
+   * `listed` holds the acceptors from the settings. `onConfirmed` is called with each configuration that an acceptor
+   * reports.
+   */
   constructor(host: MemberPorts, listed: ReadonlyMap<number, string>, onConfirmed: (newest: Configuration) => void) {
     this.#host = host;
     this.#listed = listed;
     this.#onConfirmed = onConfirmed;
   }
 
-  /** Asks learners for their configuration, and checks those that are newer. Never rejects. */
+  /**
+   * Asks the learners for their configuration, and starts a check of each one that `isNewer` accepts. Never rejects.
+   */
   async ask(learners: readonly Asked[], isNewer: (told: Configuration) => boolean): Promise<void> {
     for (const named of await Promise.all(
       learners.map((learner) => configurationOf(learner, ANSWER_MS, this.#onUnreachable)),
@@ -37,7 +43,10 @@ export class Hearsay {
       if (named !== undefined && isNewer(named)) void this.check(named);
   }
 
-  /** Asks the members of a configuration for theirs, unless this check or too many others are under way. */
+  /**
+   * Asks the acceptors of a configuration which configuration they are in. Does nothing if this configuration, or too
+   * many others, are already being checked.
+   */
   async check(told: Configuration): Promise<void> {
     if (this.#checking.has(told.id) || this.#checking.size >= CHECKS_MAX) return;
     this.#checking.add(told.id);
@@ -55,7 +64,10 @@ export class Hearsay {
   };
 }
 
-/** The configuration in a member's status; undefined if it names no later one, or does not answer in time. */
+/**
+ * Fetches the configuration from a member's status. Returns undefined if the member is still in the first configuration
+ * or does not respond in time.
+ */
 async function configurationOf(
   { role, id, status }: Asked,
   ms: number,

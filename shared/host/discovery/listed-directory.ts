@@ -1,4 +1,7 @@
-/** The members of a role as a proposer or learner sees them: the cluster's list says who they are (R18), and the settings or DNS are asked first where they are. */
+/**
+ * R18: the members of a role as a proposer or learner sees them. The cluster's member list decides who is a member. For
+ * addresses, the settings or DNS take precedence over that list.
+ */
 import { listedIds, resolveAddresses } from '../../membership/member-list.ts';
 import type { ClusterMembers } from '../../membership/member-list.ts';
 import type { Directory, Watcher } from './directory.ts';
@@ -13,7 +16,7 @@ export class ListedDirectory {
   #list: ClusterMembers | undefined;
   #watcher: Watcher | undefined;
 
-  /** Until this process has a list, the members are those of its `settings`. */
+  /** Until this process has the cluster's member list, the members are those that `settings` names. */
   constructor(role: 'proposer' | 'learner', settings: Directory, list?: ClusterMembers) {
     this.#role = role;
     this.#settings = settings;
@@ -21,7 +24,10 @@ export class ListedDirectory {
     this.#update();
   }
 
-  /** Whether `ids` has all members. DNS alone never proves that, because it does not name a pod that waits for a node. */
+  /**
+   * Whether `ids` is known to contain every member. DNS alone cannot prove that, because it omits a pod that is waiting
+   * for a node.
+   */
   get isComplete(): boolean {
     return this.#list !== undefined || this.#settings.isFixed;
   }
@@ -34,7 +40,7 @@ export class ListedDirectory {
     return this.#settings.trouble;
   }
 
-  /** The watcher hears of each member that joins, leaves, or gets another address. */
+  /** Notifies the watcher whenever a member joins, leaves or changes its address. */
   watch(watcher: Watcher): void {
     this.#watcher = watcher;
     this.#settings.watch({ onMember: () => this.#update(), answers: watcher.answers });

@@ -1,8 +1,10 @@
 /**
- * Which of two processes with one id is meant: the one at the address that the list of members gives for that id.
+ * Detects a second process with this member's id. The rightful owner of an id is the process at the address that the
+ * member list gives for it.
  *
- * Other members can only prefer the start that they heard first, and a restart changes which one that is. Nor can a process tell from its
- * own `--listen`, because a name, a published port or a proxy may lie between. So it calls that address and sees who answers.
+ * The other members cannot decide this: they could only prefer the process that contacted them first, and that changes
+ * with a restart. Comparing the address with `--listen` does not work either, because a DNS name, a published port or a
+ * proxy may lie in between. So the process calls the listed address and checks who responds.
  */
 import { messageOf } from '../../base/errors.ts';
 import type { Clock } from '../../base/clock.ts';
@@ -15,11 +17,11 @@ import type { Timing } from '../../base/timing.ts';
 
 export interface OwnAddressOptions {
   readonly header: Header;
-  /** The address for this id, as it is known now. */
+  /** Returns the address that is currently listed for this member's id. */
   readonly address: () => string | undefined;
-  /** The `Status` of whoever is there. */
+  /** Calls `Status` on whichever process is at `address`. */
   readonly status: (address: string, timeoutMs: number) => Promise<Said>;
-  /** Another process runs there, so this one must end. */
+  /** Ends this process. Called if another process with the same id runs at the listed address. */
   readonly refuse: (reason: string) => void;
   readonly clock: Clock;
   readonly timing?: Timing;
@@ -37,7 +39,10 @@ export class OwnAddress {
     this.#timing = options.timing ?? DEFAULT_TIMING;
   }
 
-  /** Asks until this start or another one answers. Silence proves nothing: not every network lets a process reach itself. */
+  /**
+   * Polls the address until a process with this id responds. A missing response proves nothing, because some networks
+   * do not let a process reach its own public address.
+   */
   start(): void {
     void this.#look();
   }
@@ -47,7 +52,7 @@ export class OwnAddress {
     this.#cancel();
   }
 
-  /** Never rejects. */
+  /** Checks the address once, and schedules another check if no process with this id responded. Never rejects. */
   async #look(): Promise<void> {
     const { header, refuse, clock } = this.#options;
     const { role, id, incarnation } = header;
@@ -68,7 +73,7 @@ export class OwnAddress {
   async #whoIsAt(address: string): Promise<Header | undefined> {
     try {
       const { header, process } = await this.#options.status(address, this.#timing.callMs / 2);
-      // One that is stopping makes way for this start.
+      // A process that is shutting down is no conflict: this process is its replacement.
       return process?.failedChecks?.includes('running') === true ? undefined : readHeader(header);
     } catch (error) {
       this.#options.log.debug({ address, error: messageOf(error) }, 'nobody answers at the address of this member');

@@ -1,13 +1,17 @@
 /**
- * Decides when a member that is no longer ready asks its clients to connect again. A Service of Kubernetes, like other balancers, chooses a member
- * only for a new connection.
+ * Decides when a member that has stopped being ready asks its clients to reconnect. A Kubernetes Service, like other
+ * load balancers, picks a member only for a new connection, so the clients would otherwise stay here.
  *
- * It asks once, and again only after it was ready in between: a client that connects after that has no other member, or wants this one.
+ * The member asks once, and not again until it has been ready in between. A client that connects after that either has
+ * no other member or wants this one.
  */
 import type { ArrivalOptions } from './arrival.ts';
 import { DEFAULT_TIMING } from '../../base/timing.ts';
 
-/** Longer than a balancer takes to notice, or the clients would come back here. Milliseconds. */
+/**
+ * How long a member must be not ready before it sends clients away, in milliseconds. This must be longer than a load
+ * balancer takes to notice, or the clients would be routed back here.
+ */
 const NOT_READY_MS = 10_000;
 
 export interface ReferralOptions extends Pick<ArrivalOptions, 'role' | 'others' | 'clock' | 'timing'> {
@@ -16,14 +20,17 @@ export interface ReferralOptions extends Pick<ArrivalOptions, 'role' | 'others' 
 
 export class Referral {
   readonly #options: ReferralOptions;
-  /** When to ask the others; undefined: not before it is ready. */
+  /** The time at which to check the other members. Undefined if no check is due until this member has been ready. */
   #dueAt: number | undefined;
 
   constructor(options: ReferralOptions) {
     this.#options = options;
   }
 
-  /** Call it about once a second. Never rejects. */
+  /**
+   * Takes the current readiness, and calls `refer` if clients should move. Call this about once a second. Never
+   * rejects.
+   */
   async look(isReady: boolean): Promise<void> {
     const { clock, refer } = this.#options;
     const now = clock.now();
@@ -36,8 +43,9 @@ export class Referral {
   }
 
   /**
-   * Without a quorum nobody is ready, and a balancer takes no connection at all: clients would lose what they can still read here. If none of
-   * the others answers, it is probably this member that is partitioned.
+   * Whether clients would be better off at another member. Without a quorum no member is ready and the load balancer
+   * accepts no connections, so clients would lose even the reads that still work here. If no other member responds,
+   * this one is probably partitioned, and clients should move.
    */
   async #isBetterElsewhere(): Promise<boolean> {
     const { role, others, timing = DEFAULT_TIMING } = this.#options;

@@ -1,4 +1,7 @@
-/** What takes the place of etcd's settings. People who move carry them over as flags, variables or lines of a file. */
+/**
+ * Advice on what replaces each of etcd's settings, for users who migrate and carry over etcd's flags, variables or
+ * configuration file.
+ */
 
 const LEARNERS = (setting: string): string => `Synod's learners have the setting ${setting}`;
 const ALL = (setting: string): string => `Synod has the setting ${setting}`;
@@ -47,7 +50,10 @@ const INSTEAD: ReadonlyMap<string, string> = new Map(
   }),
 );
 
-/** Completes a sentence about `--data-dir`, `data-dir` or `ETCD_DATA_DIR`; undefined if etcd has no such setting. */
+/**
+ * Returns advice to print after the name of an etcd setting (`--data-dir`, `data-dir` or `ETCD_DATA_DIR`). Returns
+ * undefined for any other name.
+ */
 export function adviceOnEtcdSetting(name: string): string | undefined {
   const flag = name.startsWith('ETCD_') ? name.slice(5).toLowerCase().replaceAll('_', '-') : name.replace(/^--?/, '');
   const instead = INSTEAD.get(flag.replace(/^experimental-/, ''));

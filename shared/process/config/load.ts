@@ -1,7 +1,9 @@
 /**
- * Configuration from flags, environment and a YAML file, in this order of precedence, then defaults. A schema is one
- * flat zod object whose keys are the settings as documents name them (`trim.holders`): the flag is `--trim-holders`,
- * the variable `SYNOD_TRIM_HOLDERS`, and the file may nest them. Every fault is named at once.
+ * Loads settings from flags, environment variables, a YAML file and defaults, in this order of precedence.
+ *
+ * A schema is a flat zod object whose keys are the documented names of the settings. For `trim.holders`, the flag is
+ * `--trim-holders`, the variable is `SYNOD_TRIM_HOLDERS`, and the file may use dots or nesting. All errors are reported
+ * together.
  */
 import { readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
@@ -22,7 +24,7 @@ export interface LoadOptions {
   /** Arguments without the interpreter and script. */
   readonly argv: readonly string[];
   readonly env: Readonly<Record<string, string | undefined>>;
-  /** Where relative paths in the settings begin. Default: the working directory. */
+  /** The base directory for relative paths in the settings. Default: the working directory. */
   readonly folder?: string;
   /** Reads a file named by `--config`. Default: from the disk. */
   readonly readFile?: (path: string) => Uint8Array;
@@ -33,13 +35,13 @@ export type Loaded<T> =
   | {
       readonly kind: 'config';
       readonly config: T;
-      /** Every setting with its value as text and where it came from, secrets hidden: fit for logs. */
+      /** Each setting's value as text, with its source. Secrets are hidden, so this is safe to log. */
       readonly shown: Readonly<Record<string, string>>;
-      /** Things that are probably mistakes but stop nothing: environment variables close to a setting's. */
+      /** Likely mistakes that do not prevent a start, such as a misspelled environment variable. */
       readonly warnings: readonly string[];
     };
 
-/** Thrown with every fault of a configuration; `faults` has one sentence each. */
+/** The error for an invalid configuration. `faults` has one sentence for each problem. */
 export class ConfigError extends SynodError {
   readonly faults: readonly string[];
   constructor(name: string, faults: readonly string[]) {
@@ -50,7 +52,7 @@ export class ConfigError extends SynodError {
 
 interface Given {
   readonly text: string;
-  /** `--trim-holders`, `SYNOD_TRIM_HOLDERS` or `file.yaml: trim.holders` */
+  /** The source of the value, such as `--trim-holders`, `SYNOD_TRIM_HOLDERS` or `file.yaml: trim.holders`. */
   readonly from: string;
 }
 
@@ -66,7 +68,7 @@ export function loadConfig<S extends z.ZodObject>(schema: S, options: LoadOption
   const fileName = flags.get(CONFIG)?.text ?? options.env['SYNOD_CONFIG'];
   const inFile: string[] = [];
   const file = fileName === undefined ? new Map<string, Given>() : readYaml(pathOf(fileName), keys, options, inFile);
-  // What the file was meant to set would be reported as missing.
+  // Stop here if the file has errors. Otherwise the settings in it would also be reported as missing.
   if (inFile.length > 0) throw new ConfigError(options.name, [...faults, ...inFile]);
   const given = new Map<string, Given>();
   for (const key of keys) {
@@ -101,9 +103,13 @@ export function envOf(key: string): string {
 
 const CONFIG = 'config';
 const HOME = /^~(?:\/|$)/;
-/** `${NAME}` anywhere, or `$NAME` as the value or as the first folder of a path. */
+/**
+ * Matches an unexpanded variable: `${NAME}` anywhere, or `$NAME` as the whole value or the first component of a path.
+ */
 const VARIABLE = /\$\{\w[^}]*\}|^\$[A-Z_]+(?:\/|$)/;
-/** Other readers of YAML take these words for no value at all. In quotes, they are text. */
+/**
+ * Parses unquoted `~` and `null` as null, as other YAML parsers do. The failsafe schema alone would read them as text.
+ */
 const NULL: Yaml.ScalarTag = {
   tag: 'tag:yaml.org,2002:null',
   default: true,
@@ -151,7 +157,7 @@ function readFlags(
   return given;
 }
 
-/** Loaded only by a program that is given a file. */
+/** Loads the YAML parser lazily, so that only programs with a `--config` file pay for it. */
 const yaml = (): typeof Yaml => createRequire(import.meta.url)('yaml') as typeof Yaml;
 
 function readYaml(name: string, keys: readonly string[], options: LoadOptions, faults: string[]): Map<string, Given> {
@@ -159,7 +165,8 @@ function readYaml(name: string, keys: readonly string[], options: LoadOptions, f
   let root: unknown;
   try {
     const content = decodeFile((options.readFile ?? readFileSync)(name));
-    // All values are texts, as in flags: 1234e5678 is a name here, and no number. Warnings would quote the file.
+    // The failsafe schema keeps every value a string, as with flags, so that a name like 1234e5678 does not become a
+    // number. Warnings are off because they quote the file, which may contain the secret.
     root = yaml().parse(content, { schema: 'failsafe', customTags: [NULL], logLevel: 'error' });
   } catch (error) {
     faults.push(`the file of --config, ${name}, cannot be read: ${whyUnreadable(error)}`);
@@ -179,9 +186,9 @@ function readYaml(name: string, keys: readonly string[], options: LoadOptions, f
     out.set(key, { text, from });
   };
   const visit = (path: string, value: unknown): void => {
-    // Some names are both a setting and a section: http, and http.insecure.
+    // A name can be both a setting and a section, as with `http` and `http.insecure`.
     const isSection = keys.some((key) => key.startsWith(`${path}.`));
-    // Its lines may all be comments.
+    // A section whose lines are all commented out parses as an empty string.
     if (isSection && value === '') return;
     if (isSection && isMap(value)) for (const [name, inner] of Object.entries(value)) visit(`${path}.${name}`, inner);
     else if (keys.includes(path)) set(path, value);
@@ -192,7 +199,7 @@ function readYaml(name: string, keys: readonly string[], options: LoadOptions, f
   return out;
 }
 
-/** The parser's own words quote the file, which may hold the secret. */
+/** Describes a YAML error without the parser's own message, which quotes the file and so could reveal the secret. */
 function whyUnreadable(error: unknown): string {
   if (error instanceof ReferenceError) return 'it is not valid YAML: a value that begins with * needs quotes';
   if (!(error instanceof yaml().YAMLError)) return messageOf(error);
@@ -201,7 +208,10 @@ function whyUnreadable(error: unknown): string {
   return `it is not valid YAML${where} (${error.code.toLowerCase().replaceAll('_', ' ')})`;
 }
 
-/** A value of the file as a flag would have it: lists with commas, maps as `key=value`. */
+/**
+ * Converts a YAML value to the text that a flag would have: lists are joined with commas, and maps become `key=value`
+ * pairs.
+ */
 function yamlText(value: unknown): string {
   if (Array.isArray(value)) return value.map(yamlText).join(',');
   if (isMap(value))
@@ -217,7 +227,7 @@ function isMap(value: unknown): value is Readonly<Record<string, unknown>> {
 
 function faultOf(issue: z.core.$ZodIssue, given: ReadonlyMap<string, Given>, schema: z.ZodObject): string {
   const key = String(issue.path[0] ?? '');
-  // A fault of several settings together names them itself.
+  // An issue without a key concerns several settings, and its message already names them.
   if (key === '') return issue.message;
   const meta = metaOf(schema, key);
   const value = given.get(key);
@@ -247,8 +257,9 @@ function showSettings(
 }
 
 /**
- * Variables that look like a slip of a setting's, or are etcd's. They are no fault, because others set variables too: Kubernetes, for
- * one, gives every pod SYNOD_ACCEPTOR_PORT and the like once a service is called synod-acceptor.
+ * Returns warnings about environment variables that look like a misspelled setting or belong to etcd. They are not
+ * errors, because other software sets similar names: Kubernetes gives every pod SYNOD_ACCEPTOR_PORT once a service is
+ * called synod-acceptor.
  */
 function strayVariables(env: LoadOptions['env'], keys: readonly string[]): string[] {
   const known = [...keys.map(envOf), 'SYNOD_CONFIG'];
@@ -286,8 +297,8 @@ export function helpText(schema: z.ZodObject, options: Pick<LoadOptions, 'name' 
 }
 
 /**
- * The known word that a slip was probably meant to be, or undefined when none is near: at most one edit in three
- * letters. Two letters that changed places are two edits.
+ * Returns the known word that a typo most likely means, or undefined if none is close. It allows one edit per three
+ * letters, but at least 2 and at most 4 edits. Swapping two letters counts as two edits.
  */
 export function nearest(word: string, known: readonly string[]): string | undefined {
   let best: string | undefined;

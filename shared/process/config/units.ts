@@ -1,8 +1,8 @@
-/** Durations and sizes as people write them. Settings, flags and files all read them here. */
+/** Parses and formats durations and sizes, such as `5s` and `64MiB`, for all settings, flags and files. */
 
 const DAY_MS = 24 * 3_600_000;
 const DURATION_MS: Readonly<Record<string, number>> = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000 };
-/** A capital M may mean minutes or months, so it is no unit. */
+/** The spellings of time units. A capital `M` is rejected, because it could mean minutes or months. */
 const TIME_UNITS: readonly (readonly [spelling: RegExp, ms: number])[] = [
   [/^(ms|msecs?|milliseconds?)$/i, 1],
   [/^(s|secs?|seconds?)$/i, 1_000],
@@ -13,7 +13,10 @@ const TIME_UNITS: readonly (readonly [spelling: RegExp, ms: number])[] = [
 ];
 const QUANTITY = /(\d{1,16}(?:\.\d{1,9})?) ?([a-z]*) ?/giy;
 
-/** Milliseconds of `100ms`, `1h30m`, `2 days` or `PT5M`; undefined for anything else. Only 0 needs no unit. */
+/**
+ * Parses `100ms`, `1h30m`, `2 days` or `PT5M` into milliseconds. Returns undefined for invalid input. Only 0 needs no
+ * unit.
+ */
 export function readDuration(given: string): number | undefined {
   const text = given.trim();
   if (text === '0') return 0;
@@ -44,8 +47,9 @@ const SIZE_BYTES: Readonly<Record<string, number>> = {
 };
 
 /**
- * Bytes of `64MiB`, `64Mi`, `8GB`, `8G` or `2147483648`; undefined for anything else. As in Kubernetes, units with an i
- * count in 1,024s and the others in 1,000s. Docker takes `512m` for MiB and Kubernetes for thousandths, so it is no size.
+ * Parses `64MiB`, `64Mi`, `8GB`, `8G` or `2147483648` into bytes. Returns undefined for invalid input. As in
+ * Kubernetes, units with an `i` are powers of 1,024 and the others powers of 1,000. `512m` is rejected, because it
+ * means MiB in Docker and thousandths in Kubernetes.
  */
 export function readSize(given: string): number | undefined {
   const [, count, unit = ''] = /^(\d{1,16}(?:\.\d{1,9})?) ?((?i:b|[kmgt](?:ib?|b))|[kKMGT])?$/.exec(given.trim()) ?? [];

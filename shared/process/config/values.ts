@@ -1,32 +1,35 @@
 /**
- * The kinds of settings. Each takes the text of a flag, an environment variable or a file, and says what is wrong with
- * it and what would be right. A default is written as a user would write it, and goes through the same door.
+ * The types of settings. Each parses the text of a flag, an environment variable or a file entry, and describes the
+ * valid form if the text is wrong. Defaults are written as text too, and go through the same parser.
  */
 import { isIP, isIPv6 } from 'node:net';
 import * as z from 'zod';
 import { durationText, readDuration, readSize, sizeText } from './units.ts';
 
-/** What `--help` and error messages know of a setting. */
+/** The description of a setting for `--help` and error messages. */
 export interface About {
-  /** What it is for, in one line. */
+  /** The purpose of the setting, in one line. */
   readonly describe: string;
-  /** As a user would write it. Without one the setting must be given, unless it is optional. */
+  /**
+   * The default, written as a user would write it. A setting without a default is required unless it is wrapped in
+   * `optional`.
+   */
   readonly default?: string;
-  /** Its value is never logged or shown. */
+  /** If true, the value is never logged or shown. */
   readonly secret?: boolean;
 }
 
-/** How a setting is written, for help: `DURATION`, `N`, `HOST:PORT`. */
+/** Adds `form`, the placeholder that `--help` shows for the value, such as `DURATION`, `N` or `HOST:PORT`. */
 export interface Meta extends About {
   readonly form: string;
 }
 
-/** Reads a text, or answers why it cannot be: a sentence that begins with what it must be. */
+/** Parses the text of a setting. On failure, `must` is an error message that starts with "must". */
 type Read<T> = (text: string) => { readonly value: T } | { readonly must: string };
 
 type Setting<T> = z.ZodType<T, string | undefined>;
 
-/** Makes a setting of a kind of your own. */
+/** Defines a setting with a custom parser. */
 export function setting<T>(form: string, about: About, read: Read<T>): Setting<T> {
   const schema = z.string().transform((text, context) => {
     const result = text === '' ? { must: 'must not be empty' } : read(text);
@@ -37,7 +40,7 @@ export function setting<T>(form: string, about: About, read: Read<T>): Setting<T
   });
   const meta = { ...about, form } satisfies Meta;
   const preset = about.default === undefined ? schema : schema.prefault(about.default);
-  // zod says `Awaited<T>`, because a transform may be a promise; these are not.
+  // The cast removes zod's `Awaited<T>`: zod allows asynchronous transforms, but ours are all synchronous.
   return (preset as Setting<unknown> as Setting<T>).meta({ ...meta });
 }
 
@@ -46,7 +49,10 @@ export function optional<T>(inner: Setting<T>): z.ZodType<T | undefined, string 
   return inner.optional().meta({ ...inner.meta() });
 }
 
-/** The same, but an empty value also leaves it out. Kubernetes gives an empty variable for a label that a pod lacks. */
+/**
+ * Like `optional`, but an empty value also counts as unset. Kubernetes sets an empty variable for a label that a pod
+ * lacks.
+ */
 export function optionalOrEmpty<T>(inner: Setting<T>): z.ZodType<T | undefined, string | undefined> {
   const unlessEmpty = z.string().transform((given) => (given === '' ? undefined : given));
   return optional(unlessEmpty.pipe(inner.optional()).meta({ ...inner.meta() }));
@@ -54,7 +60,7 @@ export function optionalOrEmpty<T>(inner: Setting<T>): z.ZodType<T | undefined, 
 
 export interface TextAbout extends About {
   readonly pattern?: RegExp;
-  /** What the pattern asks for, after "must be". */
+  /** A description of `pattern` that completes the error message "must be …". */
   readonly must?: string;
   readonly form?: string;
 }
@@ -81,7 +87,7 @@ export function integer(about: RangeAbout): Setting<number> {
   });
 }
 
-/** One of a few words. */
+/** A setting whose value must be one of `words`. */
 export function choice<const T extends string>(words: readonly T[], about: About): Setting<T> {
   return setting(words.join('|'), about, (given) => {
     const found = words.find((word) => word === given);
@@ -89,14 +95,14 @@ export function choice<const T extends string>(words: readonly T[], about: About
   });
 }
 
-/** Yes or no; as a flag it needs no value. */
+/** A boolean setting. As a flag, it may be given without a value, which means true. */
 export function yesNo(about: About): Setting<boolean> {
   return setting('true|false', about, (given) =>
     given === 'true' || given === 'false' ? { value: given === 'true' } : { must: 'must be true or false' },
   );
 }
 
-/** Its value is in milliseconds. */
+/** A duration setting, such as `5s`. The parsed value, `min` and `max` are in milliseconds. */
 export function duration(about: RangeAbout): Setting<number> {
   const min = about.min ?? 0;
   const max = about.max ?? 24 * 3_600_000;
@@ -107,7 +113,7 @@ export function duration(about: RangeAbout): Setting<number> {
   });
 }
 
-/** Its value is in bytes. */
+/** A size setting, such as `64MiB`. The parsed value, `min` and `max` are in bytes. */
 export function size(about: RangeAbout): Setting<number> {
   const min = about.min ?? 0;
   const max = about.max ?? 1024 ** 5;
@@ -131,7 +137,7 @@ export function parseHostPort(given: string): HostPort | undefined {
   return match?.[1] === undefined || port > 65_535 ? undefined : { host: match[1], port };
 }
 
-/** `host:port` again. */
+/** Formats an address as `host:port`. */
 export function hostPortText(at: HostPort): string {
   return `${at.host}:${at.port}`;
 }
@@ -144,11 +150,14 @@ export function hostPort(about: About): Setting<HostPort> {
 }
 
 export interface ListenUrl extends HostPort {
-  /** Undefined: as other settings decide. */
+  /** Undefined if the address has no scheme. Other settings then decide whether TLS is used. */
   readonly scheme: 'http' | 'https' | undefined;
 }
 
-/** `127.0.0.1:2379`, or as etcd has it: `https://10.0.0.1:2379,http://127.0.0.1:2379`. */
+/**
+ * A list of listen addresses, such as `127.0.0.1:2379`, or in etcd's form
+ * `https://10.0.0.1:2379,http://127.0.0.1:2379`.
+ */
 export function listenUrls(about: About): Setting<readonly ListenUrl[]> {
   return setting<readonly ListenUrl[]>('HOST:PORT,…', about, (given) => {
     const value: ListenUrl[] = [];
@@ -206,10 +215,12 @@ function readEndpoints(given: string): ReturnType<Read<ReadonlyMap<number, strin
   return { value: new Map([...found].sort(([a], [b]) => a - b)) };
 }
 
-/** At most so many members by one range. */
+/** Maximum number of members in one range of ids, such as `1-3`. */
 const RANGE_MAX = 256;
 
-/** `2=host:7101`, or `1-3=host-*:7101`, where `*` stands for each id. Empty for anything else. */
+/**
+ * Parses `2=host:7101` or `1-3=host-*:7101`, where `*` is replaced by each id. Returns an empty list for invalid input.
+ */
 function readNamed(part: string): [number, string][] {
   const [, from = '', to = from, pattern = ''] = /^([1-9]\d{0,4})(?:-([1-9]\d{0,4}))?=([^=]+)$/.exec(part) ?? [];
   const [first, last] = [Number(from), Number(to)];
@@ -221,22 +232,22 @@ function readNamed(part: string): [number, string][] {
   return named.every(([, address]) => (parseHostPort(address)?.port ?? 0) > 0) ? named : [];
 }
 
-/** Members that DNS names: the SRV records of a port of a service. */
+/** A member list that comes from DNS: the SRV records of one named port of a service. */
 export interface DnsName {
   readonly kind: 'dns';
-  /** The name of the service, looked for in the search domains of this machine too. */
+  /** The DNS name of the service. This machine's search domains apply to it. */
   readonly host: string;
-  /** The name of its port. */
+  /** The name of the service's port, such as `grpc`. */
   readonly service: string;
-  /** The port of every member, where it was given as a number; undefined: as the records say. */
+  /** The port of every member, if it was given as a number. Otherwise the ports in the SRV records are used. */
   readonly port: number | undefined;
 }
 
-/** The members of a role by id, or where to find them. */
+/** The addresses of a role's members by id, or the DNS name under which to find them. */
 export type MemberList = ReadonlyMap<number, string> | DnsName;
 
 const DNS = 'dns:';
-/** The name of the gRPC port, where none is given. */
+/** The default port name in SRV queries. */
 const SERVICE = 'grpc';
 
 /** Reads `dns:HOST`, `dns:HOST:PORT`, `dns:HOST:PORTNAME`; undefined when it is none of them. */
@@ -249,7 +260,7 @@ export function parseDnsName(given: string): DnsName | undefined {
   return port < 1 || port > 65_535 ? undefined : { kind: 'dns', host, service: SERVICE, port };
 }
 
-/** `dns:host:port` again. */
+/** Formats a DNS name as `dns:host:port`. */
 export function dnsNameText({ host, service, port }: DnsName): string {
   return `${DNS}${host}:${port === undefined ? service : String(port)}`;
 }
@@ -258,7 +269,7 @@ export function isFixed(list: MemberList): list is ReadonlyMap<number, string> {
   return !('kind' in list);
 }
 
-/** A list as of `endpoints`, or `dns:HOST:PORT`: found by DNS, again and again. */
+/** A setting for a role's members: either a fixed list in the form of `endpoints`, or `dns:HOST:PORT` to poll DNS. */
 export function members(about: About): Setting<MemberList> {
   return setting<MemberList>('ID=HOST:PORT,…|dns:HOST:PORT', about, (given) => {
     if (!given.startsWith(DNS)) {
@@ -273,8 +284,8 @@ export function members(about: About): Setting<MemberList> {
 }
 
 /**
- * `HOST:PORT`, with or without a scheme. An IPv6 address gets its brackets: Kubernetes names that of a pod without
- * them.
+ * A setting of the form `HOST:PORT`, with an optional scheme. Brackets are added to an IPv6 address, because Kubernetes
+ * gives a pod's address without them.
  */
 export function httpUrl(about: About): Setting<string> {
   return setting('URL', about, (given) => {
@@ -286,7 +297,7 @@ export function httpUrl(about: About): Setting<string> {
   });
 }
 
-/** The same URL, with a port that is so much higher. */
+/** Returns the URL with its port increased by `by`. */
 export function urlAbove(url: string, by: number): string {
   if (by === 0) return url;
   const { protocol, hostname, port } = new URL(url);
@@ -297,8 +308,9 @@ export function urlAbove(url: string, by: number): string {
 export const ID_MAX = 65_535;
 
 /**
- * The number of a member from the name of its host: `synod-learner-3.synod-learner.…` is 3. Undefined for other names;
- * a pod that has no name of its own is called by its IP address with dashes, whose last number says nothing.
+ * Extracts a member's id from its host name: `synod-learner-3.synod-learner.…` gives 3. Returns undefined for other
+ * names. That includes pods without a host name, which DNS lists by their IP address with dashes, so that the last
+ * number is not an id.
  */
 export function memberNumber(target: string): number | undefined {
   const [label = ''] = target.split('.');

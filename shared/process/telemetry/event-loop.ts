@@ -2,7 +2,7 @@ import { beatOf, everyBeat } from '../../base/ticker.ts';
 import type { Clock } from '../../base/clock.ts';
 import type { Metrics } from './metrics.ts';
 
-/** A shorter interval would cost an idle process more than its own work. */
+/** The sampling interval. A shorter one would use more CPU than everything else in an idle process. */
 const TICK_MS = 500;
 
 /**
@@ -34,7 +34,10 @@ export class EventLoop {
     );
   }
 
-  /** By how many milliseconds the last timer was late, or the next one is late already. */
+  /**
+   * The current lag in milliseconds: how late the last timer fired, or how overdue the next one is, whichever is
+   * greater.
+   */
   get lagMs(): number {
     return Math.max(this.#last, this.#clock.now() - this.#expected, 0);
   }

@@ -1,6 +1,6 @@
 /**
- * The log of a role. Callers can cause many of its lines and choose texts in them, and it may share a disk with a
- * journal. So this one place bounds how long a line is and how much is written with one message.
+ * The logger of a role. Clients can trigger many log lines and control text in them, and the log may share a disk with
+ * a journal. So the logger limits both the length of a line and the bytes per minute of lines with the same message.
  */
 import { pino } from 'pino';
 import { shortened } from '../../base/errors.ts';
@@ -11,14 +11,16 @@ export interface LoggerOptions {
   readonly role: string;
   readonly id: number;
   readonly level: string;
-  /** Where lines go. Default: standard output, which holds up nothing but the exit. */
+  /** Where lines are written. Default: the queue of standard output, which blocks only briefly at exit. */
   readonly destination?: { write(line: string): void };
 }
 
-/** Characters of one text in a line, which is enough for a stack; and entries of one list. */
+/** Maximum characters of one string in a log line (enough for a stack trace), and maximum entries of one list. */
 const TEXT_MAX = 4_096;
 const LIST_MAX = 32;
-/** Bytes of lines with one message in a period, about 150 usual lines. Further ones are only counted. */
+/**
+ * Maximum bytes of lines with the same message in one period, about 150 typical lines. Further lines are only counted.
+ */
 const MESSAGE_BYTES_MAX = 32 * 1024;
 const PERIOD_MS = 60_000;
 
@@ -28,7 +30,7 @@ export function createLogger(options: LoggerOptions): Log {
   let written = 0;
   const logger = pino(
     {
-      // Even a silent process says why it ends.
+      // Even at the level `silent`, log the fatal error that ends the process.
       level: options.level === 'silent' ? 'fatal' : options.level,
       base: { role: options.role, id: options.id },
       timestamp: pino.stdTimeFunctions.isoTime,
@@ -58,7 +60,7 @@ export function createLogger(options: LoggerOptions): Log {
       const writer = 'audit' in fields ? audit : logger;
       if (!writer.isLevelEnabled(level)) return;
       const text = shortened(message, TEXT_MAX);
-      // At the level debug, no line is left out.
+      // The rate limit does not apply to fatal and audit lines, or when the log level is `debug`.
       const isFree = level === 'fatal' || 'audit' in fields || options.level === 'debug';
       const used = isFree ? { bytes: 0, leftOut: 0 } : period.of(text);
       if (used.bytes >= MESSAGE_BYTES_MAX) {
@@ -78,7 +80,10 @@ interface Used {
   leftOut: number;
 }
 
-/** What each message has used in the present period. A period begins with a line, so an idle process has no timer. */
+/**
+ * Tracks how many bytes each message has logged in the current period. The first line starts a period, so an idle
+ * process has no timer.
+ */
 class Period {
   readonly #used = new Map<string, Used>();
   readonly #onLeftOut: (message: string, lines: number) => void;
@@ -103,7 +108,10 @@ class Period {
   }
 }
 
-/** Fields with long texts and lists cut. Instances of classes, such as dates, know themselves how they are written. */
+/**
+ * Truncates long strings and lists in the fields of a log line. Class instances, such as dates, are left to serialize
+ * themselves.
+ */
 function cut(value: unknown): unknown {
   if (typeof value === 'string') return shortened(value, TEXT_MAX);
   if (Array.isArray(value)) {

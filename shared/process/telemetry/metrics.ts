@@ -1,10 +1,10 @@
 /**
- * Metrics of one process. The only file that knows prom-client.
+ * The metrics of one process. This is the only file that uses prom-client.
  *
- * Every series exists from the start, at zero, for all label values that are given: a rate over a series that appears
- * with its first event would miss that event. Labels have few values, never a key, a slot or a log's name.
+ * Every series exists from the start, at zero, for all declared label values. A rate over a series that appears only
+ * with its first event would miss that event. Labels have few values, and never hold a key, a slot or a log's name.
  *
- * Events only change plain numbers, because prom-client's own metrics check and hash their labels each time.
+ * Updates change only plain numbers, because prom-client's own metrics validate and hash their labels on every update.
  */
 import { assert } from '../../base/assert.ts';
 import { Registry, collectDefaultMetrics } from 'prom-client';
@@ -30,17 +30,17 @@ export interface Histogram<L extends LabelValues> {
   observe(labels: Labels<L>, value: number): void;
 }
 
-/** Seconds from 100 µs to 10 s, three a decade. */
+/** Histogram bounds in seconds, from 100 µs to 10 s, with three buckets for each power of ten. */
 export const LATENCY_BUCKETS: readonly number[] = [
   0.0001, 0.00025, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10,
 ];
-/** Counts of things that go together, from 1 to 1,000. */
+/** Histogram bounds for batch sizes, from 1 to 1,000. */
 export const BATCH_BUCKETS: readonly number[] = [1, 2, 5, 10, 20, 50, 100, 200, 500, 1000];
 
 /**
- * prom-client samples the delay of the event loop every 10 ms, which wakes an idle process 100 times per second.
- * `EventLoop` measures the same much less often, so these samples are switched off: the timer gets the longest
- * interval that there is.
+ * The metrics of prom-client's event-loop sampler, which are removed. That sampler would wake an idle process 100 times
+ * per second, and `EventLoop` measures the same lag more cheaply. The constructor turns it off by giving it the longest
+ * possible interval.
  */
 const SAMPLED = ['min', 'max', 'mean', 'stddev', 'p50', 'p90', 'p99'].map((of) => `nodejs_eventloop_lag_${of}_seconds`);
 
@@ -49,11 +49,11 @@ export class Metrics {
   /** The role whose metrics these are; their names begin with `synod_ROLE_`. */
   readonly role: string;
 
-  /** `role` and `id` are on every series, so that one scrape of several processes stays apart. */
+  /** Every series gets the labels `role` and `id`, so that several roles can be told apart in one scrape. */
   constructor(process: { readonly role: string; readonly id: number; readonly isEmbedded?: boolean }) {
     this.role = process.role;
     this.#registry.setDefaultLabels({ role: process.role, id: String(process.id) });
-    // What measures the process cannot be stopped again.
+    // prom-client's process metrics cannot be stopped once started, so an embedded role does not start them.
     if (process.isEmbedded !== true)
       collectDefaultMetrics({ register: this.#registry, eventLoopMonitoringPrecision: TIMER_MS_MAX });
     for (const name of SAMPLED) this.#registry.removeSingleMetric(name);
@@ -71,7 +71,10 @@ export class Metrics {
     };
   }
 
-  /** A counter of what is counted elsewhere, read when it is scraped. Counts with the same labels are added up. */
+  /**
+   * Registers a counter whose values are counted elsewhere and fetched with `read` at each scrape. Counts with the same
+   * labels are added up.
+   */
   counterOf<const L extends LabelValues>(
     name: string,
     help: string,
@@ -95,19 +98,19 @@ export class Metrics {
     };
   }
 
-  /** A gauge that is asked for its value when it is scraped. */
+  /** Registers a gauge whose value is fetched with `read` at each scrape. */
   gaugeOf(name: string, help: string, read: () => number | Promise<number>): void {
     this.#register('gauge', name, help, async () => [{ labels: {}, value: await read() }]);
   }
 
-  /** Such gauges by their names without `synod_ROLE_`, each with its help. */
+  /** Calls `gaugeOf` for each key of `helps`, with `synod_ROLE_` prefixed to the name. */
   gauges<N extends string>(helps: Readonly<Record<N, string>>, reads: Readonly<Record<N, () => number>>): void {
     for (const name of Object.keys(helps) as N[]) this.gaugeOf(`synod_${this.role}_${name}`, helps[name], reads[name]);
   }
 
   /**
-   * A gauge with one label, each of its values asked for when it is scraped. Give a function if the label's values
-   * change.
+   * Registers a gauge with one label. `reads` maps each label value to a function that is called at each scrape. Pass a
+   * function that returns the map if the label values change.
    */
   gaugesOf(name: string, help: string, label: string, reads: Reads | (() => Reads)): void {
     this.#register('gauge', name, help, () =>
@@ -118,7 +121,7 @@ export class Metrics {
     );
   }
 
-  /** A metric whose series come and go. The caller bounds their number. */
+  /** Registers a metric whose set of series changes over time. The caller must limit their number. */
   seriesOf(
     type: 'counter' | 'gauge',
     name: string,
@@ -139,16 +142,19 @@ export class Metrics {
     return series;
   }
 
-  /** The registry asks a metric for nothing but its name and `get`. */
+  /** prom-client's registry uses only a metric's `name` and `get`, so a plain object can stand in for its classes. */
   #register(type: string, name: string, help: string, read: () => Sample[] | Promise<Sample[]>): void {
     const get = async (): Promise<object> => ({ name, help, type, values: await read() });
     this.#registry.registerMetric({ name, get } as unknown as Metric);
   }
 
-  /** The text of a scrape. */
+  /** Returns all metrics in Prometheus's text format. */
   readonly scrape = (): Promise<string> => this.#registry.metrics();
 
-  /** What the metrics that are named say now, for a status: sums over the series that have these label values. */
+  /**
+   * Reads the given counters and histograms for a `Status` response. Each is summed over the series that have the given
+   * label values.
+   */
   async activity(of: ActivityNames): Promise<ActivityNow> {
     const tallies = Object.entries(of.tallies).map(async ([name, [metric, labels]]) => {
       const values = await this.#values(metric, labels);
@@ -170,31 +176,28 @@ export class Metrics {
     );
   }
 
-  /** The media type of that text. */
+  /** The content type of the text that `scrape` returns. */
   get contentType(): string {
     return this.#registry.contentType;
   }
 }
 
-/** Under the name that a status gives it: a metric and the label values that count. */
+/** Maps a name in a `Status` response to a metric and the label values that select its series. */
 type Named = Readonly<Record<string, readonly [metric: string, labels: Readonly<Record<string, string>>]>>;
 
-/** Counters and histograms of seconds that a status shows. */
+/** The counters (`tallies`) and latency histograms (`times`) that a `Status` response includes. */
 export interface ActivityNames {
   readonly tallies: Named;
   readonly times: Named;
 }
 
-/** As `Activity` in `common.proto`. */
+/** Has the same shape as `Activity` in `common.proto`. */
 export interface ActivityNow {
   readonly tallies: { readonly name: string; readonly count: number }[];
   readonly times: { readonly name: string; readonly boundsUs: number[]; readonly counts: number[] }[];
 }
 
-/**
- * The buckets of a histogram, added up over its series: a count for each bound, of what lies between it and the one
- * before.
- */
+/** Sums a histogram's series, and converts Prometheus's cumulative buckets into a separate count for each bucket. */
 function timesOf(series: readonly Sample[]): { boundsUs: number[]; counts: number[] } {
   const upTo = new Map<number, number>();
   for (const { metricName = '', labels, value } of series) {

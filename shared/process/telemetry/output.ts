@@ -1,10 +1,10 @@
 /**
- * Standard output and standard error of a process that must go on whoever reads them: a pipe that nobody reads, a
- * terminal that is held, a disk that is full or stalls, or a reader that is gone hold up nothing and end nothing.
+ * Non-blocking standard output and standard error. An unread pipe, a paused terminal, a full or stalled disk, or a
+ * reader that has exited never blocks or ends the process.
  *
- * Lines wait in a bounded queue. What does not fit is dropped and counted. When the process exits, what still waits is
- * tried for a moment, the last line longest: it says why. Only then a file whose disk stalls is waited for: Node cannot
- * exit while a write is under way.
+ * Lines wait in a bounded queue. Lines that do not fit are dropped and counted. At exit, the queue is flushed for a
+ * short time, with priority for the last line, which explains the exit. Only then can a stalled disk block the process,
+ * because Node cannot exit during a write.
  */
 import { fstat, fstatSync, write, writeSync } from 'node:fs';
 import { Backoff } from '../../base/backoff.ts';
@@ -12,27 +12,27 @@ import { Fifo } from '../../base/fifo.ts';
 import { DEFAULT_TIMING } from '../../base/timing.ts';
 import { realRandom } from '../clock.ts';
 
-/** A write to a file waits for its disk in any mode, so it is done off the event loop. */
+/** Asynchronous writes to a regular file. Files have no non-blocking mode, so these writes use the thread pool. */
 export interface OutputFile {
-  /** Begins a write. `done` is told later how many bytes were written: 0 after an error. */
+  /** Starts a write. `done` is called later with the number of bytes written, or 0 after an error. */
   readonly begin: (bytes: Uint8Array, done: (written: number) => void) => void;
-  /** Whether that write has ended, for an exit, during which `done` cannot be called. */
+  /** Whether the last write has finished. This is polled during exit, when callbacks such as `done` cannot run. */
   readonly isWritten: () => boolean;
 }
 
 export interface OutputOptions {
   /**
-   * Writes some of the bytes and returns how many. Never waits, except for a file; throws, with any code, when it can
-   * write none now.
+   * Writes as many bytes as possible and returns their number. Blocks only on a regular file. Throws if nothing can be
+   * written now.
    */
   readonly write: (bytes: Uint8Array) => number;
-  /** With it, `write` is used only by `finish`. */
+  /** Set if the output is a regular file. `write` is then used only by `finish`. */
   readonly file?: OutputFile | undefined;
-  /** Bytes of lines that may wait. Default 1 MiB. */
+  /** Maximum bytes of queued lines. Default 1 MiB. */
   readonly bytesMax?: number;
-  /** Milliseconds that an exit may be held up. Default 1,000. */
+  /** Maximum milliseconds by which flushing may delay the exit. Default 1,000. */
   readonly lastMs?: number;
-  /** The time, and how an exit lets some of it pass while nothing else runs. Tests give their own. */
+  /** The clock, and the blocking sleep that `finish` uses. Tests pass their own. */
   readonly now?: () => number;
   readonly pause?: (ms: number) => void;
 }
@@ -40,17 +40,17 @@ export interface OutputOptions {
 const { backoffMsMin, backoffMsMax } = DEFAULT_TIMING;
 
 export class Output {
-  /** Told how many lines were dropped, once all others are written. */
+  /** Called with the number of dropped lines, once the queue is empty again. */
   onDropped: (lines: number) => void = () => undefined;
 
   readonly #options: Required<OutputOptions>;
   readonly #waiting = new Fifo<Uint8Array>();
-  /** The line that is being written, or what is left of it. */
+  /** The unwritten part of the line that is being written. */
   #current: Uint8Array | undefined;
   #isBegun = false;
   #isEnding = false;
   #bytes = 0;
-  /** So many of them are in a write to the file that is under way. */
+  /** The number of queued bytes that an asynchronous file write is writing now. */
   #underWay = 0;
   #dropped = 0;
   #untold = 0;
@@ -69,7 +69,7 @@ export class Output {
 
   /** Writes a line, now or later, or drops it. Never waits, never throws. */
   write(line: string | Uint8Array): void {
-    // A write of no bytes would look like one that failed, for ever.
+    // Skip an empty line: a write of 0 bytes looks like a failure and would be retried forever.
     if (line.length === 0) return;
     const bytes = Buffer.from(line);
     if (this.#bytes + bytes.length > this.#options.bytesMax * (this.#isEnding ? 2 : 1)) {
@@ -82,8 +82,8 @@ export class Output {
   }
 
   /**
-   * The process is about to exit. The next lines say why, so they are taken although the queue is full. They wait for
-   * `finish`: the thread pool, which a stalled journal may block, would lose them.
+   * Call this before logging why the process exits. The following lines are accepted even if the queue is full. For a
+   * file, they are held until `finish` writes them, because a stalled journal may be blocking the thread pool.
    */
   expectEnd(): void {
     this.#isEnding = true;
@@ -91,14 +91,15 @@ export class Output {
   }
 
   /**
-   * For the end of the process: waits, while nothing else runs, until all is written or the time is over. After half of
-   * it only the last line is tried.
+   * Flushes the queue at exit, blocking for at most `lastMs`. After half of that time, only the last line is still
+   * tried.
    */
   finish(): void {
     clearTimeout(this.#timer);
     const { file, lastMs, now, pause } = this.#options;
     const began = now();
-    // The thread pool does its work before the process ends, so this write is not repeated. But it must come first.
+    // Wait for the write in progress, to keep the lines in order. It is never repeated, because the thread pool
+    // completes it before the process ends.
     while (this.#underWay > 0 && file?.isWritten() === false && now() < began + lastMs / 2) pause(1);
     this.#wrote(this.#underWay);
     this.#underWay = 0;
@@ -125,7 +126,10 @@ export class Output {
     }, this.#backoff.next()).unref();
   }
 
-  /** One write at a time, of all that waits: it takes one thread of the pool at most, which the journal needs, too. */
+  /**
+   * Writes all queued lines to the file in one call. Only one write runs at a time, because the journal needs the
+   * thread pool too.
+   */
   #begin(file: OutputFile): void {
     const lines = this.#waiting.toArray();
     this.#underWay = this.#bytes;
@@ -142,7 +146,8 @@ export class Output {
   }
 
   /**
-   * True when nothing is left. One call a line: what fits into a pipe at once is not mixed with the lines of others.
+   * Writes lines until the output would block, and returns true if the queue is empty. Each line is a separate write,
+   * so that short lines are not interleaved with those of other processes on the same pipe.
    */
   #pourSome(): boolean {
     for (;;) {
@@ -152,7 +157,7 @@ export class Output {
       try {
         written = this.#options.write(line);
       } catch {
-        // Whatever the reason is, a reader that is slow or a disk that is full, it may pass.
+        // Any error, such as a full pipe or a full disk, may be temporary, so the line is retried later.
         return false;
       }
       if (written === 0) return false;
@@ -160,7 +165,7 @@ export class Output {
     }
   }
 
-  /** Takes so many bytes out of the queue. */
+  /** Removes `bytes` written bytes from the front of the queue. */
   #wrote(bytes: number): void {
     for (let left = bytes; left > 0;) {
       const line = this.#current ?? this.#waiting.shift();
@@ -173,7 +178,7 @@ export class Output {
     }
   }
 
-  /** Drops all but the rest of a line that is written in part, and the last one. */
+  /** Drops every queued line except the last one and the remainder of a partly written one. */
   #keepLast(): void {
     if (!this.#isBegun && this.#current !== undefined && this.#waiting.length > 0) {
       this.#bytes -= this.#current.length;
@@ -198,22 +203,26 @@ function pause(ms: number): void {
 }
 
 const made = new Map<number, Output>();
-/** By device and inode. Where both go to one file, they have one queue, so that their lines stay in order. */
+/**
+ * The outputs that are regular files, by device and inode. If stdout and stderr go to the same file, they share a queue
+ * to keep their lines in order.
+ */
 const ofFiles = new Map<string, Output>();
 
-/** This process's standard output. Of both, what waits when the process exits is tried for up to a second. */
+/** Returns the queue of this process's standard output. It is flushed at exit for up to a second. */
 export function standardOutput(): Output {
   return outputOf(1, () => process.stdout);
 }
 
-/** This process's standard error. */
+/** Returns the queue of this process's standard error. */
 export function standardError(): Output {
   return outputOf(2, () => process.stderr);
 }
 
 /**
- * What `console` or a library prints goes through the queues from now on: Node would wait for a file, and keep all that
- * a pipe does not take. Only for our own programs: an application that embeds a cluster may not want its lines dropped.
+ * Redirects what `console` and libraries print through the queues. Otherwise Node would block on a file, and buffer
+ * without limit for a full pipe. Call this only in Synod's own programs: an application that embeds a cluster may not
+ * want its lines dropped.
  */
 export function queueDirectWrites(): void {
   for (const stream of [process.stdout, process.stderr]) {
@@ -222,7 +231,7 @@ export function queueDirectWrites(): void {
       output.write(typeof chunk === 'string' ? Buffer.from(chunk, encoding) : chunk);
       done();
     };
-    // Corked writes would take this way past the queue.
+    // Corked writes use `_writev`, which would bypass the queue.
     Object.assign(stream, { _writev: null });
   }
 }
@@ -235,11 +244,11 @@ export function linesDropped(): number {
 function outputOf(fd: number, stream: () => NodeJS.WriteStream): Output {
   const known = made.get(fd);
   if (known !== undefined) return known;
-  // What a library writes to a reader that is gone must not end the process.
+  // Ignore errors such as EPIPE, so that a library's write to a closed pipe does not end the process.
   stream().on('error', () => undefined);
   const stat = fstatSync(fd, { bigint: true });
   const handle = handleOf(stream());
-  // Node leaves a terminal as a descriptor on which a write waits.
+  // Node makes terminals blocking, so switch the descriptor to non-blocking mode.
   const neverWait = (): unknown => handle?.setBlocking?.(false);
   neverWait();
   const name = `${stat.dev} ${stat.ino}`;
@@ -251,7 +260,8 @@ function outputOf(fd: number, stream: () => NodeJS.WriteStream): Output {
   const output = new Output({
     file: stat.isFile() ? fileOf(fd, Number(stat.size)) : undefined,
     write: (bytes) => {
-      // The mode belongs to the pipe: another Node process that shares it sets it back when it ends.
+      // Set the mode before each write: it belongs to the pipe, and another Node process that shares the pipe resets it
+      // when it exits.
       neverWait();
       return writeSync(fd, bytes);
     },
@@ -265,8 +275,8 @@ function outputOf(fd: number, stream: () => NodeJS.WriteStream): Output {
 }
 
 /**
- * Only the size of the file can tell an exit that a write has ended. It is asked after each write, since others may
- * write or cut it.
+ * Wraps a regular file. During exit, only the file's size shows whether a write has finished. The size is read again
+ * after each write, because other processes may append to the file or truncate it.
  */
 function fileOf(fd: number, sizeAtStart: number): OutputFile {
   let size = sizeAtStart;
@@ -297,7 +307,7 @@ interface Handle {
   readonly setBlocking?: (on: boolean) => number;
 }
 
-/** A file has none. */
+/** Returns the stream's libuv handle. A regular file has none. */
 function handleOf(stream: NodeJS.WriteStream): Handle | undefined {
   return (stream as { readonly _handle?: Handle })._handle;
 }

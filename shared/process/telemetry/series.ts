@@ -1,6 +1,9 @@
-/** The numbers behind a metric, one cell for each combination of label values. Only a scrape makes samples of them. */
+/**
+ * The storage behind a metric: one cell for each combination of label values. Cells are converted to samples only
+ * during a scrape.
+ */
 
-/** For each label the values it will ever have. */
+/** All possible values of each label. */
 export type LabelValues = Readonly<Record<string, readonly string[]>>;
 
 type Values = Readonly<Record<string, string>>;
@@ -10,19 +13,22 @@ export interface Sample {
   readonly value: number;
   readonly metricName?: string;
   readonly labels: Readonly<Record<string, string | number>>;
-  /** Written after all other labels. */
+  /** Labels that prom-client prints after those in `labels`. */
   readonly sharedLabels?: Values;
 }
 
 export interface Cell {
   readonly labels: Values;
-  /** For a histogram, the sum of what was observed. */
+  /** The value of a counter or gauge. For a histogram, the sum of all observations. */
   value: number;
-  /** For a histogram, how much was observed between each bound and the one before, and above the last. */
+  /**
+   * For a histogram, the number of observations in each bucket (not cumulative). The last entry counts those above the
+   * highest bound.
+   */
   readonly counts: number[];
 }
 
-/** One level for each label, so that finding a cell builds no key. */
+/** A node of a tree with one level for each label, so that a cell can be found without building a string key. */
 interface Branch {
   readonly below: Map<string | undefined, Branch>;
   cell: Cell | undefined;
@@ -34,7 +40,7 @@ export class Series {
   readonly #bounds: readonly number[];
   readonly #root: Branch = { below: new Map(), cell: undefined };
 
-  /** `bounds`: those of a histogram's buckets, ascending. */
+  /** `bounds` are the upper bounds of a histogram's buckets, in ascending order. */
   constructor(labels: LabelValues, bounds: readonly number[] = []) {
     this.#names = Object.keys(labels);
     this.#bounds = bounds;
@@ -81,7 +87,7 @@ export class Series {
   }
 }
 
-/** Every combination of label values; one without labels for a metric that has none. */
+/** Returns every combination of label values. A metric without labels has one empty combination. */
 function combinations(labels: LabelValues): Values[] {
   return Object.entries(labels).reduce<Values[]>(
     (made, [name, values]) => made.flatMap((each) => values.map((value) => ({ ...each, [name]: value }))),

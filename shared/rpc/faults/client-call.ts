@@ -1,4 +1,4 @@
-/** A call that this process makes, its messages judged on their way out and in. */
+/** Wraps an outgoing call, so that injected faults apply to its messages in both directions. */
 import type { ReceivedStatus } from '../../wire/status.ts';
 import { FAILED } from '../call-error.ts';
 import type { BeginCall, RawCall, RawListener } from '../link/call.ts';
@@ -9,9 +9,9 @@ import type { Peer } from './table.ts';
 
 export class ClientCall implements RawCall, RawListener {
   readonly #judged: JudgedCall;
-  /** Undefined until its beginning has passed. */
+  /** The real call. Undefined while a fault delays its start. */
   #call: RawCall | undefined;
-  /** Undefined once the call is over here. */
+  /** Undefined once the call has ended on this side. */
   #listener: RawListener | undefined;
   #isPaused = false;
 
@@ -34,7 +34,7 @@ export class ClientCall implements RawCall, RawListener {
     };
     const { out } = this.#judged;
     const deliver = (): void => this.#call?.write(message, sent);
-    // What is held is on its way: the next one need not wait for it.
+    // Report a delayed message as sent, so that the writer does not wait for it before sending the next one.
     if (out.send({ isMessage: true, bytes: message.length, deliver, lose: sent }) === 'held' && out.hasRoom) sent();
   }
 
@@ -43,7 +43,7 @@ export class ClientCall implements RawCall, RawListener {
       this.#judged.out.send({ isMessage: false, bytes: 0, deliver: () => this.#call?.end() });
   }
 
-  /** The other end hears of it once it can. */
+  /** Cancels the call. During an injected partition, the peer learns of this only after the partition has healed. */
   cancel(): void {
     if (this.#listener === undefined) return;
     this.#listener = undefined;
@@ -62,7 +62,8 @@ export class ClientCall implements RawCall, RawListener {
     this.#readOn();
   }
 
-  // ── what comes ───────────────────────────────────────────────────────────────────────────────────────────────────────
+  // ── incoming events
+  // ──────────────────────────────────────────────────────────────────────────────────────────────────
 
   onHeaders(): void {
     this.#hear(undefined, () => this.#listener?.onHeaders());

@@ -1,6 +1,6 @@
 /**
- * Faults on a running process, for tests: messages between it and others that vanish or come late, as a person or a program asks
- * for it by gRPC. Only where the setting `faults` is on; where it is off, nothing here is on the way of any message.
+ * Fault injection for tests: drops or delays messages between this process and others, as requested through
+ * FaultService. If the setting `faults` is off, no message passes through this code.
  */
 import { shortened } from '../../base/errors.ts';
 import { randomBytes } from 'node:crypto';
@@ -35,7 +35,10 @@ export interface FaultsOptions {
   readonly random?: Random;
 }
 
-/** Calls that no fault may take: with them faults are healed, and a supervisor sees that the process lives. */
+/**
+ * Methods that faults never affect. They are needed to heal faults, and for a supervisor to see that the process is
+ * alive.
+ */
 const EXEMPT = /^\/(synod\.v1\.FaultService|grpc\.health\.v1\.Health|grpc\.reflection\.)/;
 
 export class Faults {
@@ -73,29 +76,29 @@ export class Faults {
     return this.#options.on;
   }
 
-  /** The faults in force, one line each. */
+  /** Describes each active fault in one line. */
   lines(): string[] {
     return this.#table.list().map((fault) => shortened(faultText(fault)));
   }
 
-  /** For the `process` part of a status. */
+  /** Returns the fields about faults in the `process` part of `Status`. */
   status(): { faultsOn: boolean; faults: string[] } {
     return { faultsOn: this.on, faults: this.lines() };
   }
 
-  /** What calls to a member pass through; nothing where faults are off. Give it to a `Channel`. */
+  /** Returns the `Channel` options that apply faults to calls to this member. Empty if faults are off. */
   towards(role: Role, id: number): Pick<ChannelOptions, 'around'> {
     if (!this.on) return {};
     return { around: (begin) => (listener) => new ClientCall(begin, listener, { role, id }, this.#ports) };
   }
 
-  /** What calls to this process pass through; nothing where faults are off. Give it to `serve`. */
+  /** The `serve` options that apply faults to incoming calls. Empty if faults are off. */
   get served(): { readonly around?: (path: string, route: Route) => Route } {
     if (!this.on) return {};
     return { around: (path, route) => (EXEMPT.test(path) ? route : judgedRoute(path, route, this.#ports)) };
   }
 
-  /** FaultService: served by every role, and refused where faults are off. */
+  /** The FaultService. Every role serves it, but refuses its calls if faults are off. */
   get service(): ServedService {
     const open = (request: { readonly header: WireHeader | undefined }, call: Call): void => {
       const { self, on } = this.#options;
@@ -121,7 +124,7 @@ export class Faults {
     });
   }
 
-  /** Messages lost here on purpose, and held, since the start. */
+  /** The number of messages that faults have dropped since the start. */
   get dropped(): number {
     return this.#dropped;
   }
@@ -130,20 +133,21 @@ export class Faults {
     return this.#delayed;
   }
 
-  /** Ends faults by their ids, or all. Returns those that were in force. */
+  /** Removes the faults with these ids, or all faults. Returns the removed ones. */
   heal(ids?: readonly string[]): Fault[] {
     return this.#table.heal(ids);
   }
 
-  /** Puts a fault in force. Throws RESOURCE_EXHAUSTED when there are too many. */
+  /** Activates a fault. Throws RESOURCE_EXHAUSTED if too many are active. */
   add(fault: Fault): Fault {
     this.#table.add(fault);
     return fault;
   }
 
-  /** Ends everything that waits. */
+  /** Removes all faults at shutdown, and discards the delayed messages. */
   stop(): void {
-    // What is held is lost. A call that began only now, on a connection that is closed, would wait for its deadline.
+    // Turn each fault into a cut first, so that delayed items are dropped instead of delivered. A delayed call that
+    // started now, on a closed connection, would hang until its deadline.
     for (const fault of this.#table.list()) this.#table.add({ ...fault, action: { kind: 'cut' } });
     this.#table.heal();
   }

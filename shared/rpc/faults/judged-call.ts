@@ -1,4 +1,7 @@
-/** Both ways of one call, and when it must end because something on it vanished. */
+/**
+ * The two lanes (directions) of a call under fault injection. A call that has lost a message is ended, because a stream
+ * must not have gaps.
+ */
 import type { Clock } from '../../base/clock.ts';
 import { Lane } from './lane.ts';
 import type { FaultTable, Peer, Way } from './table.ts';
@@ -9,10 +12,12 @@ export interface CallPorts {
   readonly count: (what: 'dropped' | 'delayed') => void;
 }
 
-/** A call that lost a message to chance ends after this, as TCP would give up or a peer would ask again. Milliseconds. */
+/**
+ * A call that lost a message to a random `drop` fault ends after this many milliseconds, much as if TCP had given up.
+ */
 const ENDS_AFTER_MS = 500;
 
-/** Why a call ended here, for logs. */
+/** The status message of a call that was ended because of an injected loss. */
 export const LOST_TEXT = 'a message of this call was lost to a fault that was made on purpose (faults); it begins anew';
 
 export class JudgedCall {
@@ -20,10 +25,10 @@ export class JudgedCall {
   readonly out: Lane;
   readonly peer: Peer;
   readonly #ports: CallPorts;
-  /** Something vanished, and this is called once no fault cuts the peer off any more. */
+  /** Ends the call. It is called after a loss, as soon as no fault cuts off the peer. */
   readonly #onEnd: () => void;
   readonly #stopListening: () => void;
-  /** It lost something and has had its time. */
+  /** True once a loss has made the call due to end: at once for a cut, and after `ENDS_AFTER_MS` for a random drop. */
   #mayEnd = false;
   #cancelTimer = (): void => undefined;
   #owed: (() => void) | undefined;
@@ -49,12 +54,12 @@ export class JudgedCall {
     });
   }
 
-  /** Whether the other end hears nothing of this call now. */
+  /** Whether a fault currently blocks all messages to the peer. */
   get isOutCut(): boolean {
     return this.#ports.table.cuts(this.peer, 'out');
   }
 
-  /** The call is over for this process. `owed`: what the other end must hear of that, once it can. */
+  /** Ends the call on this side. `notifyPeer` is run as soon as no fault cuts off the peer. */
   close(owed?: () => void): void {
     this.#closed = true;
     this.#cancelTimer();

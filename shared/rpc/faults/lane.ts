@@ -1,19 +1,19 @@
 /**
- * One way of one call: what is sent, or what is received, in its order.
+ * One direction of one call under fault injection. Items are delivered in order.
  *
- * A lane that lost something passes nothing more, so that who listens sees a prefix of what was said and never a gap: a stream
- * promises order without loss, and the protocol relies on it.
+ * Once a lane has lost an item, it drops all later ones, so the receiver sees a prefix of the stream and never a gap.
+ * The protocol relies on streams being ordered and lossless.
  */
 import type { Clock } from '../../base/clock.ts';
 import type { FaultTable, Peer, Way } from './table.ts';
 
 export interface Item {
   readonly deliver: () => void;
-  /** It vanished. */
+  /** Called if the item is dropped. */
   readonly lose?: () => void;
-  /** What it costs to hold, in bytes, roughly. */
+  /** The approximate memory that the item uses while it is delayed, in bytes. */
   readonly bytes: number;
-  /** False for what only frames messages: headers, ends, statuses. Chance does not take it, a cut does. */
+  /** False for headers, stream ends and statuses. A random `drop` fault spares these, but a `cut` drops them too. */
   readonly isMessage: boolean;
 }
 
@@ -22,7 +22,7 @@ export interface LanePorts {
   readonly clock: Clock;
   readonly peer: Peer;
   readonly way: Way;
-  /** Something vanished, for the first time on this lane. */
+  /** Called when this lane drops its first item. `cut` is false if the loss was random. */
   readonly onLost: (cut: boolean) => void;
   readonly count: (what: 'dropped' | 'delayed') => void;
 }
@@ -32,9 +32,9 @@ interface Held {
   readonly at: number;
 }
 
-/** What is held on one lane before the sender is not told any more that there is room. */
+/** With this many bytes delayed in a lane, `hasRoom` becomes false, which holds the sender back. */
 const HELD_BYTES_MAX = 4 * 1024 * 1024;
-/** The least that an item counts for. */
+/** The bytes that each delayed item is charged in addition to its own. */
 const ITEM_BYTES = 256;
 
 export class Lane {
@@ -48,17 +48,17 @@ export class Lane {
     this.#ports = ports;
   }
 
-  /** Something vanished here, so nothing more passes. */
+  /** Whether this lane has dropped an item. If so, it drops all further ones. */
   get lost(): boolean {
     return this.#lost;
   }
 
-  /** Whether more may be held. */
+  /** Whether the lane can take more delayed items. */
   get hasRoom(): boolean {
     return this.#heldBytes < HELD_BYTES_MAX;
   }
 
-  /** Delivers an item now, holds it, or loses it, as the faults say. */
+  /** Delivers, delays or drops an item, according to the active faults. */
   send(item: Item): 'delivered' | 'held' | 'lost' {
     const { table, peer, way, clock } = this.#ports;
     if (this.#lost) return this.#lose(item, false);
@@ -70,7 +70,7 @@ export class Lane {
       item.deliver();
       return 'delivered';
     }
-    // Never before what was sent before.
+    // An item must not overtake an earlier one, even if its own delay is shorter.
     this.#held.push({ item, at: Math.max(clock.now() + ms, last?.at ?? 0) });
     this.#heldBytes += item.bytes + ITEM_BYTES;
     if (item.isMessage) this.#ports.count('delayed');
@@ -78,13 +78,13 @@ export class Lane {
     return 'held';
   }
 
-  /** The faults changed: what no delay holds any more leaves at once. */
+  /** Call this when the faults change. If no delay applies any more, all delayed items are released immediately. */
   review(): void {
     const { table, peer, way } = this.#ports;
     if (this.#held.length > 0 && !table.delays(peer, way)) this.#release(Infinity);
   }
 
-  /** Forgets what is held. */
+  /** Discards the delayed items. */
   close(): void {
     this.#cancelTimer?.();
     this.#cancelTimer = undefined;
@@ -102,7 +102,7 @@ export class Lane {
     });
   }
 
-  /** Lets go what was held until `until`. A cut takes what was on its way. */
+  /** Delivers the items that are due by `until`. If a cut began while they were delayed, they are dropped instead. */
   #release(until: number): void {
     const { table, peer, way } = this.#ports;
     for (let first = this.#held[0]; first !== undefined && first.at <= until; first = this.#held[0]) {

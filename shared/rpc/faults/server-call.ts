@@ -1,4 +1,7 @@
-/** A call that this process answers, its messages judged once the first of them said who calls. */
+/**
+ * Applies injected faults to an incoming call. This can start only with the call's first message, whose header
+ * identifies the caller.
+ */
 import type { CallListener, Route, ServedCall } from '../server/call.ts';
 import type { RequestHeaders } from '../server/headers.ts';
 import { STATUS } from '../server/response-headers.ts';
@@ -8,7 +11,7 @@ import { JudgedCall, LOST_TEXT } from './judged-call.ts';
 import type { CallPorts } from './judged-call.ts';
 import type { Item } from './lane.ts';
 
-/** A method whose calls pass through the faults in force. */
+/** Wraps a method's route so that the active faults apply to its calls. */
 export function judgedRoute(path: string, route: Route, ports: CallPorts): Route {
   if (route.kind === 'stream')
     return {
@@ -42,12 +45,12 @@ class ServerCall implements ServedCall, CallListener {
   readonly #call: ServedCall;
   readonly #path: string;
   readonly #ports: CallPorts;
-  /** Undefined until it is known who calls. */
+  /** Undefined until the first message has identified the caller. */
   #judged: JudgedCall | undefined;
-  /** What is to be sent before that. */
+  /** Outgoing items that wait until the caller is identified. */
   #early: Item[] = [];
   #isPaused = false;
-  /** What came while the handler did not want to hear anything. */
+  /** Incoming events that arrived while the handler had paused the call. */
   #unheard: (() => void)[] = [];
   #state: 'open' | 'ended' | 'cancelled' = 'open';
 
@@ -91,9 +94,10 @@ class ServerCall implements ServedCall, CallListener {
     this.#call.deadline = at;
   }
 
-  // ── what comes ───────────────────────────────────────────────────────────────────────────────────────────────────────
+  // ── incoming events
+  // ──────────────────────────────────────────────────────────────────────────────────────────────────
 
-  /** A message that is held back gives up its permit: the lane has its own limit. */
+  /** A delayed message returns no promise, so its memory permit is released. The lane has its own memory limit. */
   onMessage(message: Buffer): void | Promise<void> {
     let work: void | Promise<void> = undefined;
     this.#judged ??= this.#identify(message);
@@ -123,12 +127,15 @@ class ServerCall implements ServedCall, CallListener {
     this.#readOn();
   }
 
-  /** The handler may pause again at any message. */
+  /** Delivers the buffered events. The handler may pause the call again at any of them. */
   #catchUp(): void {
     while (!this.#isPaused && this.#unheard.length > 0) this.#unheard.shift()?.();
   }
 
-  /** Before the first message nobody is known to judge. */
+  /**
+   * Passes an incoming item through the faults. Before the first message the caller is unknown, so the item is
+   * delivered directly.
+   */
   #hear(item: Item): void {
     if (this.#judged === undefined) item.deliver();
     else this.#judged.in.send(item);
@@ -147,7 +154,8 @@ class ServerCall implements ServedCall, CallListener {
     if (!this.#isPaused && this.#judged?.in.hasRoom !== false) this.#call.resume();
   }
 
-  // ── what is answered ─────────────────────────────────────────────────────────────────────────────────────────────────
+  // ── the response
+  // ─────────────────────────────────────────────────────────────────────────────────────────────────────
 
   start(fields: Fields = []): void {
     const deliver = (): void => {
@@ -171,11 +179,14 @@ class ServerCall implements ServedCall, CallListener {
       this.#call.write(message, sent);
     };
     const fate = this.#send({ isMessage: true, bytes: message.length, deliver, lose: sent });
-    // What is held is on its way: the next one need not wait for it.
+    // Report a delayed message as sent, so that the handler does not wait for it before sending the next one.
     if (fate === 'held' && this.#judged?.out.hasRoom === true) sent();
   }
 
-  /** Chance takes no piece out of a message. After a partition has taken one, no other follows, because it is never reported as sent. */
+  /**
+   * A piece does not count as a message, so a random drop never removes part of a message. If a cut drops a piece,
+   * `onSent` is never called, so the sender produces no further piece.
+   */
   writePiece(piece: Uint8Array, length: number, onSent: () => void): void {
     this.#send({ isMessage: false, bytes: piece.length, deliver: () => this.#call.writePiece(piece, length, onSent) });
   }
@@ -193,17 +204,17 @@ class ServerCall implements ServedCall, CallListener {
   }
 
   #end(deliver: () => void): void {
-    // The handler has done its part, whether the caller hears of it or not.
+    // Even if the status is dropped, tell the handler that the call has ended.
     const lose = (): void => this.onEnded?.();
     this.#send({ isMessage: false, bytes: 0, deliver, lose });
-    // The first message says who calls, and so whether this may leave.
+    // Resume reading: the waiting items can be sent only once the first message has identified the caller.
     if (this.#early.length > 0) this.resume();
   }
 
   #send(item: Item): 'delivered' | 'held' | 'lost' {
     if (this.#state !== 'open') return 'lost';
     if (this.#judged !== undefined) return this.#judged.out.send(item);
-    // With no fault in force nothing needs to wait: whoever it is, it passes.
+    // If no fault is active, the caller's identity does not matter, so send without waiting for it.
     if (this.#ports.table.size === 0 && this.#early.length === 0) {
       item.deliver();
       return 'delivered';
@@ -212,11 +223,13 @@ class ServerCall implements ServedCall, CallListener {
     return 'held';
   }
 
-  // ── who calls, and the end ───────────────────────────────────────────────────────────────────────────────────────────
+  // ── identifying the caller, and ending the call
+  // ──────────────────────────────────────────────────────────────────────
 
   #identify(message: Buffer): JudgedCall {
     const judged = new JudgedCall(senderOf(this.#path, message), this.#ports, () => {
-      // Something on it was lost, and the caller can be told: both sides begin anew.
+      // A message of this call was dropped, and the caller is reachable again. Fail the call, so that the caller opens
+      // a new one.
       this.#cancel();
       this.#call.fail({ code: STATUS.unavailable, message: LOST_TEXT });
     });
@@ -227,7 +240,7 @@ class ServerCall implements ServedCall, CallListener {
     return judged;
   }
 
-  /** Everything is sent. */
+  /** Called when the whole response, including its status, has been sent. */
   #close(): void {
     if (this.#state !== 'open') return;
     this.#state = 'ended';

@@ -1,6 +1,6 @@
 /**
- * The faults in force at one role, and what they say of a message. It knows time and chance through ports only, and nothing of
- * gRPC: who carries messages asks it.
+ * The active faults of one role, and their verdict on each message. Time and randomness are injected, and the table
+ * knows nothing of gRPC.
  */
 import { SynodError } from '../../base/errors.ts';
 import type { Clock, Random } from '../../base/clock.ts';
@@ -8,20 +8,20 @@ import { FAULT_LIMITS } from '../../wire/codec/fault.ts';
 import type { Fault } from '../../wire/codec/fault.ts';
 import type { Role } from '../../wire/codec/header.ts';
 
-/** Who is at the other end. A client has id 0. */
+/** The other end of a call. A client has id 0. */
 export interface Peer {
   readonly role: Role;
   readonly id: number;
 }
 
-/** The way of a message as this process sees it. */
+/** The direction of a message, seen from this process. */
 export type Way = 'in' | 'out';
 
 export type Verdict =
   | { readonly kind: 'pass' }
-  /** It vanishes; `cut`: all others of that way do, too. */
+  /** The message is dropped. `cut` is true if all messages in that direction are dropped. */
   | { readonly kind: 'lose'; readonly cut: boolean }
-  /** It is held for so many milliseconds. */
+  /** The message is delayed by `ms` milliseconds. */
   | { readonly kind: 'hold'; readonly ms: number };
 
 const PASS: Verdict = { kind: 'pass' };
@@ -30,7 +30,7 @@ const LOST: Verdict = { kind: 'lose', cut: false };
 
 interface Entry {
   readonly fault: Fault;
-  /** Infinity: until it is healed. */
+  /** When the fault expires. Infinity if it lasts until it is healed. */
   readonly endsAt: number;
   readonly cancel: () => void;
 }
@@ -46,12 +46,12 @@ export class FaultTable {
     this.#random = random;
   }
 
-  /** Faults in force. */
+  /** The number of active faults. */
   get size(): number {
     return this.#entries.size;
   }
 
-  /** Calls back after each change: an addition, a healing, an end. The function returned stops that. */
+  /** Calls `listener` whenever a fault is added, healed or expires. Returns a function that unsubscribes. */
   onChange(listener: () => void): () => void {
     this.#listeners.add(listener);
     return () => {
@@ -59,7 +59,7 @@ export class FaultTable {
     };
   }
 
-  /** Puts a fault in force; one with the same id is replaced. Throws RESOURCE_EXHAUSTED when there are too many. */
+  /** Activates a fault, replacing any with the same id. Throws RESOURCE_EXHAUSTED if too many are active. */
   add(fault: Fault): void {
     const before = this.#entries.get(fault.id);
     if (before === undefined && this.#entries.size >= FAULT_LIMITS.faultsMax)
@@ -80,7 +80,7 @@ export class FaultTable {
     this.#changed();
   }
 
-  /** Ends faults by their ids, or all. Returns those that were in force. */
+  /** Removes the faults with these ids, or all faults. Returns the removed ones. */
   heal(ids?: readonly string[]): Fault[] {
     const healed: Fault[] = [];
     for (const id of ids ?? [...this.#entries.keys()]) {
@@ -94,7 +94,7 @@ export class FaultTable {
     return healed;
   }
 
-  /** The faults in force, oldest first, each with the time that is left to it. */
+  /** Returns the active faults, oldest first, with `forMs` set to their remaining time. */
   list(): Fault[] {
     const now = this.#clock.now();
     return [...this.#entries.values()].map(({ fault, endsAt }) =>
@@ -102,7 +102,10 @@ export class FaultTable {
     );
   }
 
-  /** What becomes of one message. Delays add up; a loss comes before a delay. */
+  /**
+   * Decides whether one message passes, is dropped or is delayed. Several delays add up, and a drop overrides any
+   * delay.
+   */
   judge(peer: Peer, way: Way): Verdict {
     if (this.#entries.size === 0) return PASS;
     if (this.cuts(peer, way)) return CUT;
@@ -116,12 +119,12 @@ export class FaultTable {
     return ms === 0 ? PASS : { kind: 'hold', ms };
   }
 
-  /** Whether nothing passes that way now. */
+  /** Whether a fault drops all messages to or from this peer in this direction. */
   cuts(peer: Peer, way: Way): boolean {
     return this.#some(peer, way, 'cut');
   }
 
-  /** Whether messages that way are held now. */
+  /** Whether a fault delays messages to or from this peer in this direction. */
   delays(peer: Peer, way: Way): boolean {
     return this.#some(peer, way, 'delay');
   }

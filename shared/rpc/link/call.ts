@@ -1,4 +1,4 @@
-/** One call that this process makes, with its messages as bytes: what is sent within the windows, and what comes back. */
+/** One outgoing call at the byte level: sends its messages under HTTP/2 flow control, and reassembles the responses. */
 import { LIMITS } from '../../base/limits.ts';
 import type { ReceivedStatus } from '../../wire/status.ts';
 import { FAILED } from '../call-error.ts';
@@ -8,55 +8,58 @@ import { MessageReader } from '../server/message-reader.ts';
 import { STATUS } from '../server/response-headers.ts';
 import type { Fields } from '../server/response-headers.ts';
 
-/** Hears what comes of a call, never from within a method of that call other than `resume`. */
+/**
+ * Receives the events of a call. They are never delivered synchronously from one of the call's methods, except
+ * `resume`.
+ */
 export interface RawListener {
-  /** The other side has taken the call. */
+  /** The server has sent its response headers, so it has accepted the call. */
   onHeaders(): void;
   onMessage(message: Buffer): void;
-  /** Comes last, unless the call was cancelled. */
+  /** The last event of a call. It is not delivered after `cancel`. */
   onEnd(status: ReceivedStatus): void;
 }
 
-/** Injected faults stand between this and its caller. */
+/** The interface of an outgoing call. Fault injection wraps it. */
 export interface RawCall {
-  /** Whether it waits for a connection: then nothing of it was sent. */
+  /** Whether the call is still waiting for a connection, in which case nothing has been sent. */
   readonly isWaiting: boolean;
-  /** `onSent` gets the length of the message once it has left. */
+  /** Sends a message. `onSent` is called with its length once it has been passed to the connection's output. */
   write(message: Buffer, onSent: (bytes: number) => void): void;
-  /** Nothing more will be written. */
+  /** Half-closes the call: no more messages will be written. */
   end(): void;
-  /** Gives the call up. Its listener hears no more. */
+  /** Cancels the call. Its listener gets no further events. */
   cancel(): void;
-  /** No messages come until `resume`, and the other side can send no more than its window. */
+  /** Stops delivering messages until `resume`. Flow control then stops the server after one window. */
   pause(): void;
   resume(): void;
 }
 
 export type BeginCall = (listener: RawListener) => RawCall;
 
-/** The connection of a call. */
+/** The operations that a call needs from its connection. */
 export interface Carrier {
-  /** Sends a small message at once, if nothing holds it up. */
+  /** Sends a small message immediately if flow control allows it. Returns whether it was sent. */
   sendNow(call: Call, message: Buffer): boolean;
-  /** Sends what the call has, as far as the windows allow. */
+  /** Sends the call's queued data, as far as flow control allows. */
   send(call: Call): void;
-  /** Lets the other side send as much again as the call has taken, once that is worth a frame. */
+  /** Sends a WINDOW_UPDATE for the data that the call has consumed, once that is half a window. */
   giveBack(call: Call): void;
-  /** The call is over here. */
+  /** Removes a call that has ended or was cancelled. */
   forget(call: Call): void;
 }
 
 export class Call extends Backlog implements RawCall {
   readonly fields: Fields;
-  /** In milliseconds of `performance.now()`. */
+  /** The deadline, in milliseconds of `performance.now()`. */
   readonly deadline: number;
-  /** Undefined while it waits for one. */
+  /** The call's connection. Undefined while the call waits for one, and after it has ended. */
   carrier: Carrier | undefined;
-  /** Of this side. `ending`: its end waits behind its messages. */
+  /** The state of the sending half. `ending` means that END_STREAM is queued behind unsent messages. */
   sending: 'open' | 'ending' | 'ended' = 'open';
-  /** How the other side has ended the call. The listener hears it after all messages. */
+  /** The status with which the server ended the call. The listener gets it after all messages. */
   status: ReceivedStatus | undefined;
-  /** Data that came, and that the other side has not got back in its window. */
+  /** Bytes received on this call for which no WINDOW_UPDATE has been sent yet. */
   owedBytes = 0;
   readonly #reader = new MessageReader(LIMITS.messageBytesMax);
   readonly #onGone: (call: Call) => void;
@@ -124,7 +127,10 @@ export class Call extends Backlog implements RawCall {
     this.#reader.keep();
   }
 
-  /** The other side has ended the call. What has come before does not depend on the connection any more. */
+  /**
+   * Records that the server has ended the call. Messages already received are still delivered, even if the connection
+   * closes.
+   */
   onEnd(status: ReceivedStatus): void {
     if (this.#listener === undefined) return;
     this.status = status;
@@ -148,7 +154,7 @@ export class Call extends Backlog implements RawCall {
   }
 
   #deliver(): void {
-    // A listener may resume its call within a message.
+    // Guard against reentry, because a listener may call `resume` from `onMessage`.
     if (this.#isDelivering) return;
     this.#isDelivering = true;
     while (!this.#isPaused && this.#deliverNext());
@@ -158,11 +164,11 @@ export class Call extends Backlog implements RawCall {
     else this.fail(this.#reader.isEmpty || this.status.code !== 0 ? this.status : FAILED.unreadable);
   }
 
-  /** False if there is no further message now. */
+  /** Delivers one message. Returns false if no complete message is available. */
   #deliverNext(): boolean {
     const length = this.#reader.nextLength();
     if (length === undefined || this.#listener === undefined) return false;
-    // A few compressed kilobytes would become megabytes, which flow control does not see.
+    // Refuse compressed messages: a few kilobytes could inflate to megabytes, which flow control does not account for.
     if (typeof length !== 'number' || this.#reader.isCompressed) {
       this.fail(typeof length === 'number' ? FAILED.unreadable : FAILED.other(length.code, length.message));
       return false;

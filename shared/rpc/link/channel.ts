@@ -1,6 +1,7 @@
 /**
- * The calls of a role to one address: gRPC on the framing of our server. A call that finds no connection makes one, and waits for it.
- * Nothing is sent twice: whether a request may be is the business of the protocol (R12).
+ * A role's gRPC client for one address, built on the HTTP/2 code of Synod's server. A call that finds no connection
+ * opens one and waits for it. The channel never retries: only the protocol can decide whether a request may be sent
+ * twice (R12).
  */
 import { Readable } from 'node:stream';
 import { Backoff } from '../../base/backoff.ts';
@@ -23,33 +24,36 @@ import type { Answers } from './outgoing.ts';
 import { Session } from './session.ts';
 
 export interface ChannelOptions extends ChannelTuning, DialOptions {
-  /** The connection goes to this many ports above that of the address. Default 0. */
+  /** An offset that is added to the port of the address. Default 0. */
   readonly portOffset?: number;
-  /** Of every call. Default: none. */
+  /** Headers sent with every call. Default: none. */
   readonly headers?: Readonly<Record<string, string>>;
-  /** Makes an error from a status. Default: `errorReader` of the address. */
+  /** Converts a gRPC status into an error. Default: `errorReader(address)`. */
   readonly fromStatus?: (status: ReceivedStatus) => SynodError;
-  /** What every call passes through. Default: nothing. */
+  /** Wraps every call, for fault injection. Default: no wrapper. */
   readonly around?: (begin: BeginCall) => BeginCall;
 }
 
 type Tuning = Pick<CallTuning, 'timeoutMs' | 'signal'>;
 
-/** After an attempt to connect has failed, calls fail for the same reason for a time within these bounds. Milliseconds. */
+/**
+ * The bounds of the backoff after a failed connection attempt, in milliseconds. During the backoff, calls fail
+ * immediately with the same error.
+ */
 const PAUSE_MS = { min: 20, max: 500 };
 
 export class Channel {
   readonly address: string;
-  /** How many calls of `unary` wait for their answers. */
+  /** The number of `unary` calls that are waiting for a response. */
   unaryCalls = 0;
   readonly #options: ChannelOptions;
   readonly #dialled: string;
   readonly #fromStatus: (status: ReceivedStatus) => SynodError;
   readonly #fields: Fields;
   readonly #backoff = new Backoff(PAUSE_MS.min, PAUSE_MS.max, realRandom);
-  /** Calls that wait for a connection, or for room on it. */
+  /** Calls that wait for a connection, or for a free stream on it. */
   readonly #waiting = new Set<Call>();
-  /** Those that have not ended. New calls go to `#session`. */
+  /** All sessions that have not ended, including retiring ones. New calls use `#session`. */
   readonly #sessions = new Set<Session>();
   #session: Session | undefined;
   #dialling: AbortController | undefined;
@@ -73,7 +77,7 @@ export class Channel {
     });
   }
 
-  /** A call would go out now. */
+  /** Whether the connection is established, so that a call would be sent immediately. */
   get isUp(): boolean {
     return this.#session?.state === 'open';
   }
@@ -82,7 +86,7 @@ export class Channel {
     return this.#failure?.status === FAILED.closed;
   }
 
-  /** One request, one answer. Rejects with a SynodError. */
+  /** Makes a unary call. Rejects with a SynodError. */
   unary<Req, Res>(method: Method<Req, Res>, request: Req, tuning: Tuning): Promise<Res> {
     return new Promise((resolve, reject) => {
       const answers: Res[] = [];
@@ -101,7 +105,10 @@ export class Channel {
     });
   }
 
-  /** One request, and answers that come as fast as they are read. Reading throws a SynodError; a reader that stops cancels the call. */
+  /**
+   * Makes a server-streaming call, with backpressure. Iterating throws a SynodError on failure, and leaving the loop
+   * cancels the call.
+   */
   serverStream<Req, Res>(method: Method<Req, Res>, request: Req, tuning: Partial<Tuning> = {}): AsyncIterable<Res> {
     const answers = new Readable({ objectMode: true, highWaterMark: 1, read: () => call.resume() });
     const onMessage = (answer: Res): void => {
@@ -114,11 +121,11 @@ export class Channel {
     const call: Outgoing<Req, Res> = this.bidi(method, { onMessage, onEnd }, tuning);
     call.send(request);
     call.end();
-    // The error may come while nobody reads.
+    // Add an error listener, because the error may arrive while nobody is iterating.
     return answers.on('error', () => undefined).on('close', call.cancel);
   }
 
-  /** A stream both ways. */
+  /** Makes a bidirectional streaming call. */
   bidi<Req, Res>(method: Method<Req, Res>, answers: Answers<Res>, tuning: Partial<Tuning> = {}): Outgoing<Req, Res> {
     const deadline = performance.now() + (tuning.timeoutMs ?? Infinity);
     const plain: BeginCall = (listener) => {
@@ -131,7 +138,7 @@ export class Channel {
     return new Outgoing(method, answers, { ...tuning, begin, fromStatus: this.#fromStatus });
   }
 
-  /** Makes a connection, unless there is one, or one is under way, or the last attempt has just failed. */
+  /** Starts connecting, unless the channel is connected, is already connecting, or is in its backoff. */
   connect(): void {
     if (this.#session !== undefined || this.#dialling !== undefined || this.#recentFailure !== undefined) return;
     const dialling = (this.#dialling = new AbortController());
@@ -151,8 +158,9 @@ export class Channel {
   }
 
   /**
-   * Looks the address up again and connects anew for later calls; those in progress go on. TCP gives up a host that takes no connection only
-   * after two minutes, and a process that took one may never say anything.
+   * Resolves the address again and opens a new connection for later calls. Calls in progress continue on the old one.
+   * This abandons a stuck attempt: an unreachable host takes two minutes to time out in TCP, and a process that accepts
+   * may never respond.
    */
   renew(): void {
     const session = this.#session;
@@ -163,12 +171,15 @@ export class Channel {
     this.#dispatch();
   }
 
-  /** The same, unless the connection stands, or is younger than STUCK_MS. For channels without streams, after a call that was not answered. */
+  /**
+   * Calls `renew` if the connection is not up and was dialled at least `STUCK_MS` ago. Use this after a call got no
+   * response, on channels without streams.
+   */
   renewIfStuck(): void {
     if (!this.isUp && performance.now() - this.#dialledAt >= STUCK_MS) this.renew();
   }
 
-  /** What was sent leaves. Calls in progress, and later ones, end with UNAVAILABLE. */
+  /** Flushes buffered data and closes the channel. Calls in progress, and later ones, fail with UNAVAILABLE. */
   close(): void {
     this.#failure = { status: FAILED.closed, until: Infinity };
     this.renew();

@@ -1,4 +1,4 @@
-/** From an address to a socket: the name, TCP, and TLS. */
+/** Opens a socket to an address: DNS lookup, TCP connection and TLS handshake. */
 import { once } from 'node:events';
 import { connect, isIP } from 'node:net';
 import type { Socket } from 'node:net';
@@ -10,13 +10,16 @@ import type { Secure } from '../tls/handshake.ts';
 import type { ReceivedStatus } from '../../wire/status.ts';
 
 export interface DialOptions {
-  /** Default: no TLS. */
+  /** Performs the TLS handshake. Default: no TLS. */
   readonly secure?: Secure;
-  /** It refuses a name that leads to another machine. Default false. */
+  /** If true, refuses a name that resolves to a non-loopback address. Default false. */
   readonly isLoopbackOnly?: boolean;
 }
 
-/** Never rejects: a status says why there is no socket. `signal` destroys the socket, also afterwards. */
+/**
+ * Resolves to the socket, or to a status that explains the failure; never rejects. Aborting `signal` destroys the
+ * socket, even after this has resolved.
+ */
 export async function dial(
   address: string,
   { secure, isLoopbackOnly = false }: DialOptions,
@@ -27,17 +30,17 @@ export async function dial(
   const isName = isIP(host) === 0;
   const hosts = isName ? (await lookUp(host)).map((each) => each.address) : [host];
   if (hosts.length === 0 || signal.aborted) return FAILED.name(address);
-  // Each error is followed by `close`.
+  // Errors can be ignored here, because each is followed by `close`.
   const sockets = hosts.map((each) =>
     connect({ host: each, port, noDelay: true, signal }).on('error', () => undefined),
   );
   let tcp: Socket | undefined;
   try {
-    // A name stands for one member, which may listen at only one of its addresses.
+    // Try all addresses at once. They belong to one member, which may listen on only one of them.
     tcp = await Promise.any(sockets.map((each) => once(each, 'connect').then(() => each)));
     for (const other of sockets) if (other !== tcp) other.destroy();
     if (isLoopbackOnly) requireLoopback(tcp);
-    // TLS names hosts, not addresses (RFC 6066, section 3).
+    // The TLS server name must not be an IP address (RFC 6066, section 3), so send a placeholder for one.
     return secure === undefined ? tcp : await secure(tcp, isName ? host : 'localhost');
   } catch (error) {
     tcp?.destroy();

@@ -1,4 +1,7 @@
-/** A call as its caller sees it: typed messages, a deadline, and one end, with our error. */
+/**
+ * The typed layer of an outgoing call: encodes and decodes messages, enforces the deadline, and reports the end exactly
+ * once.
+ */
 import { messageOf } from '../../base/errors.ts';
 import type { SynodError } from '../../base/errors.ts';
 import { realClock } from '../../process/clock.ts';
@@ -13,11 +16,11 @@ import type { CallTuning } from '../tuning.ts';
 import type { BeginCall, RawCall, RawListener } from './call.ts';
 
 export interface Answers<Res> {
-  /** The other side has taken the call. */
+  /** Called when the server has sent its response headers, and so has accepted the call. */
   readonly onHeaders?: () => void;
-  /** Copy what is kept for long: raw bytes are views of larger buffers. */
+  /** Called for each response. Bytes in it are views of larger buffers, so copy them before keeping them for long. */
   readonly onMessage: (message: Res) => void;
-  /** Comes once, also after `cancel`, and never from within a method of the call. No error: the status was OK. */
+  /** Called exactly once, even after `cancel`, and always asynchronously. `error` is undefined if the status was OK. */
   readonly onEnd: (error: SynodError | undefined) => void;
 }
 
@@ -26,7 +29,7 @@ export interface OutgoingOptions extends Partial<Pick<CallTuning, 'timeoutMs' | 
   readonly fromStatus: (status: ReceivedStatus) => SynodError;
 }
 
-/** Unsent bytes at which a stream is full. */
+/** With this many unsent bytes, a stream counts as full, and `send` returns false. */
 const WINDOW_BYTES = 64 * 1024;
 
 export class Outgoing<Req, Res> implements FrameSink<Req>, RawListener {
@@ -56,7 +59,10 @@ export class Outgoing<Req, Res> implements FrameSink<Req>, RawListener {
     else signal?.addEventListener('abort', this.cancel);
   }
 
-  /** Never drops the message while the call lasts. False if the stream is full now: send more only after `onDrain`. */
+  /**
+   * Queues a message, even if the stream is full. Returns false if it is full now; the caller should then wait for
+   * `onDrain`.
+   */
   send(message: Req): boolean {
     let bytes: Buffer;
     try {
@@ -71,7 +77,7 @@ export class Outgoing<Req, Res> implements FrameSink<Req>, RawListener {
     return !this.#isFull;
   }
 
-  /** Nothing more will be sent. */
+  /** Half-closes the call: no more messages will be sent. */
   end(): void {
     this.#call.end();
   }
@@ -81,7 +87,7 @@ export class Outgoing<Req, Res> implements FrameSink<Req>, RawListener {
     this.onEnd(FAILED.cancelled);
   };
 
-  /** No messages come until `resume`, and the other side can send no more than its window. */
+  /** Stops delivering messages until `resume`. Flow control then stops the server after one window. */
   pause(): void {
     this.#call.pause();
   }
@@ -97,7 +103,8 @@ export class Outgoing<Req, Res> implements FrameSink<Req>, RawListener {
     this.onDrain?.();
   };
 
-  // ── for the call below ───────────────────────────────────────────────────────────────────────────────────────────────
+  // ── events of the underlying call
+  // ────────────────────────────────────────────────────────────────────────────────────
 
   onHeaders(): void {
     this.#answers.onHeaders?.();

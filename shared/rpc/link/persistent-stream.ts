@@ -1,9 +1,9 @@
 /**
- * A bidirectional stream to a peer that is opened again whenever it breaks, for as long as it is wanted.
+ * A bidirectional stream to a peer that is reopened whenever it breaks, until it is closed.
  *
- * A stream is *up* when the peer's headers came back: only then does somebody listen. A stream that was up and
- * breaks is tried again at once, and then with growing waits. What was written to a broken stream is lost or not, which the
- * protocol allows for; nothing is sent again here.
+ * The stream is *up* once the peer's response headers have arrived, which shows that a handler is reading. If a healthy
+ * stream breaks, it is reopened immediately, and after that with backoff. Messages written to a broken stream may or
+ * may not have arrived. They are never resent here, and the protocol tolerates that.
  */
 import { SynodError } from '../../base/errors.ts';
 import type { Clock, Random } from '../../base/clock.ts';
@@ -23,17 +23,23 @@ export interface PersistentStreamOptions<Message, Req, Res> extends Omit<
 > {
   readonly connection: Channel;
   readonly method: Method<Req, Res>;
-  /** The first frame of every opening. */
+  /** Returns the first message, which is sent each time the stream is opened. */
   readonly hello: () => Req;
   readonly onUp: () => void;
   /**
-   * The stream broke or could not be opened; called for every failed try. `refused` says that the peer's machine answered that
-   * nobody listens there, which is proof that the process is gone; anything else may be the network.
+   * Called each time the stream breaks or fails to open. `refused` is true if the peer's machine refused the
+   * connection, which proves that the process is gone. Any other failure may be a network problem.
    */
   readonly onDown: (reason: SynodError, refused: boolean) => void;
-  /** A message came. Copy what is kept for long: raw bytes are views of larger buffers. */
+  /**
+   * Called for each received message. Bytes in it are views of larger buffers, so copy them before keeping them for
+   * long.
+   */
   readonly onMessage: (message: Res) => void;
-  /** The queue is full: the stream is closed and opened again, because a peer that is this far behind must be told anew. */
+  /**
+   * Called when the send queue overflows. The stream is then reopened, because a peer that is this far behind has to
+   * start over.
+   */
   readonly onOverflow?: (queuedBytes: number) => void;
   readonly timing?: Timing;
   readonly clock?: Clock;
@@ -54,7 +60,9 @@ export class PersistentStream<Message, Req, Res> {
   readonly #options: PersistentStreamOptions<Message, Req, Res>;
   readonly #clock: Clock;
   readonly #timing: Timing;
-  /** A peer that could not be reached is looked up and connected to anew, this often at most; a try waits no longer than that. */
+  /**
+   * The timeout for opening the stream. It is also the minimum time between two reconnections with a fresh DNS lookup.
+   */
   readonly #renewMs: number;
   readonly #backoff: Backoff;
   #state: State<Message, Req, Res> = { kind: 'stopped' };
@@ -75,7 +83,7 @@ export class PersistentStream<Message, Req, Res> {
     return this.#state.kind === 'up';
   }
 
-  /** Bytes that wait or are on their way to the peer. */
+  /** Bytes that are queued or not yet sent to the peer. */
   get queuedBytes(): number {
     return this.#state.kind === 'up' ? this.#state.writer.queuedBytes : 0;
   }
@@ -84,12 +92,15 @@ export class PersistentStream<Message, Req, Res> {
     if (this.#state.kind === 'stopped') this.#open();
   }
 
-  /** Sends a message. False, and nothing is sent, while the stream is not up or its queue is full. */
+  /** Sends a message. Returns false, and sends nothing, if the stream is not up or its queue is full. */
   send(message: Message): boolean {
     return this.#state.kind === 'up' && this.#state.writer.write(message);
   }
 
-  /** Somebody else answers there: closes, and begins anew after a while, at whatever host the name stands for by then. */
+  /**
+   * Call this if the wrong process responded. It closes the stream, and after `callMs` resolves the name again and
+   * reopens it.
+   */
   startElsewhere(): void {
     const state = this.#state;
     if (state.kind === 'stopped' || state.kind === 'waiting') return;
@@ -103,14 +114,14 @@ export class PersistentStream<Message, Req, Res> {
     state.stream.cancel();
   }
 
-  /** Sends what waits, ends the stream and opens no other. `onDown` is not called. */
+  /** Sends the queued messages and ends the stream for good. `onDown` is not called. */
   close(): void {
     this.#cancelWait();
     const state = this.#state;
     this.#state = { kind: 'stopped' };
     if (state.kind === 'waiting') state.cancel();
     if (state.kind === 'up') {
-      // A peer that does not end its side is not waited for.
+      // Cancel the stream if the peer does not end its side within `roundMs`.
       this.#cancelWait = this.#clock.after(this.#timing.roundMs, state.stream.cancel);
       state.writer.end();
     }
@@ -119,7 +130,7 @@ export class PersistentStream<Message, Req, Res> {
 
   #open(): void {
     const { connection, method, onMessage } = this.#options;
-    // Events of a stream that was replaced or stopped are dropped: they say nothing about the present one.
+    // Ignore the events of a stream that has been replaced or stopped.
     const current = (): boolean =>
       (this.#state.kind === 'opening' || this.#state.kind === 'up') && this.#state.stream === stream;
     const stream: Outgoing<Req, Res> = connection.bidi(method, {
@@ -147,7 +158,7 @@ export class PersistentStream<Message, Req, Res> {
     this.#limitWait(current);
   }
 
-  /** A host that is gone, or a process that cannot go on, may take the try and never answer it. */
+  /** Abandons the attempt if the stream is not up in time. A dead host or a frozen process would never respond. */
   #limitWait(current: () => boolean): void {
     this.#cancelWait();
     this.#cancelWait = this.#clock.after(this.#renewMs, () => {
@@ -155,7 +166,7 @@ export class PersistentStream<Message, Req, Res> {
     });
   }
 
-  /** Ends the present stream for what its peer did. */
+  /** Aborts the current stream and schedules a new one. `what` describes the peer's failure for the error message. */
   #giveUp(what: string): void {
     const state = this.#state;
     if (state.kind === 'stopped' || state.kind === 'waiting') return;
@@ -177,8 +188,8 @@ export class PersistentStream<Message, Req, Res> {
       this.#renewedAt = this.#clock.now();
       this.#options.connection.renew();
     }
-    // A good stream that broke is tried again at once, so that a peer that is gone is known to be gone. One that a
-    // peer takes and refuses right away, because of another configuration for example, is tried ever more rarely.
+    // Reopen a stream that had been healthy immediately, to find out quickly whether the peer is gone. Back off if the
+    // peer keeps accepting and then rejecting the stream, as it does when the configurations differ.
     const waitMs = good ? 0 : this.#backoff.next();
     const cancel = this.#clock.after(waitMs, () => {
       this.#open();

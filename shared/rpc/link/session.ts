@@ -1,4 +1,4 @@
-/** The caller's side of one HTTP/2 connection: its socket, its calls, the frames that belong to no call, and its end. */
+/** The client side of one HTTP/2 connection: its socket, its calls, the connection-level frames, and its shutdown. */
 import type { Socket } from 'node:net';
 import { BusyMap } from '../../base/busy-map.ts';
 import { everyBeat } from '../../base/ticker.ts';
@@ -18,21 +18,30 @@ import type { ChannelTuning } from '../tuning.ts';
 import type { Call, Carrier } from './call.ts';
 
 export interface SessionPorts extends Required<ChannelTuning> {
-  /** It may have room for calls, or take no more. `why`: it has ended before it took any. */
+  /**
+   * Called when the session's state or its capacity for calls changes. `why` is set if it ended before it was ever
+   * open.
+   */
   readonly onChange: (why?: ReceivedStatus) => void;
 }
 
-/** Between two looks at a connection. One on which nothing has come since the last look is pinged. Milliseconds. */
+/**
+ * The interval of liveness checks, in milliseconds. A connection that has received nothing since the last check is
+ * pinged.
+ */
 export const LOOK_MS = 1_000;
-/** The greatest number that `grpc-timeout` may have. */
+/** The largest value of the `grpc-timeout` header, which allows eight digits. */
 const TIMEOUT_MAX = 99_999_999;
 
-/** One timer looks at all sessions of the process. */
+/** All live sessions of this process. One shared timer checks their liveness. */
 const sessions = new Set<Session>();
 let stopLooking: (() => void) | undefined;
 
 export class Session implements Carrier {
-  /** `greeting`: the settings of the other side have not come. `retiring`: it ends after its last call. */
+  /**
+   * `greeting` means that the server's SETTINGS have not arrived yet. `retiring` means that the session takes no new
+   * calls and ends after the last one.
+   */
   state: 'greeting' | 'open' | 'retiring' | 'ended' = 'greeting';
   readonly #socket: Socket;
   readonly #ports: SessionPorts;
@@ -45,9 +54,12 @@ export class Session implements Carrier {
   readonly #calls = new BusyMap<Call>();
   #nextStream = 1;
   #owedBytes = 0;
-  /** Looks are counted, not seconds, so a pause of this process is no silence of the other one. */
+  /**
+   * The number of liveness checks so far. It is used instead of the clock, so that a pause of this process is not
+   * mistaken for a silent peer.
+   */
   #looks = 0;
-  /** Whether `#flush` will be called. */
+  /** Whether a call of `#flush` is scheduled. */
   #isDirty = false;
 
   constructor(socket: Socket, isPlain: boolean, ports: SessionPorts) {
@@ -84,13 +96,13 @@ export class Session implements Carrier {
     return this.state === 'open' && this.#calls.size < this.#sending.callsMax;
   }
 
-  /** Sends the headers of a call, and what it has written so far. Only if `hasRoom`. */
+  /** Sends a call's headers and the messages that it has queued. Call this only if `hasRoom` is true. */
   begin(call: Call): void {
     call.carrier = this;
     call.stream = this.#nextStream;
     call.sendWindow = this.#sending.callWindow;
     this.#nextStream += 2;
-    // A connection without calls keeps no process alive.
+    // The socket keeps the process alive only while it has calls.
     if (this.#calls.size === 0) this.#socket.ref();
     this.#calls.add(call.stream, call);
     const leftMs = Math.max(1, Math.ceil(call.deadline - performance.now()));
@@ -108,7 +120,7 @@ export class Session implements Carrier {
     this.#ports.onChange();
   }
 
-  /** Sends what has gathered, and ends its calls with this status. */
+  /** Flushes buffered frames, closes the connection, and fails its calls with `status`. */
   end(status: ReceivedStatus): void {
     if (this.state === 'ended') return;
     const why = this.state === 'greeting' ? status : undefined;
@@ -119,7 +131,8 @@ export class Session implements Carrier {
       stopLooking?.();
       stopLooking = undefined;
     }
-    // A socket that is closed with unread bytes resets, and the other side may never read the last ones.
+    // Destroy the socket only after a delay. Closing it with unread data sends a TCP reset, and the peer could lose our
+    // last bytes.
     linger(this.#socket.end().unref(), LOOK_MS / 2);
     this.#ports.onChange(why);
     for (const call of [...this.#calls.values()]) call.fail(status);
@@ -167,7 +180,8 @@ export class Session implements Carrier {
     if (this.state !== 'ended') this.#output.flush();
   };
 
-  // ── what comes ───────────────────────────────────────────────────────────────────────────────────────────────────────
+  // ── incoming frames
+  // ──────────────────────────────────────────────────────────────────────────────────────────────────
 
   readonly #read = (bytes: Buffer): void => {
     if (this.state === 'ended') return;
@@ -177,13 +191,13 @@ export class Session implements Carrier {
       const isBroken = error instanceof ConnectionError;
       const why = `protocol error: ${isBroken ? error.message : 'a message could not be handled'}`;
       this.end(this.state === 'greeting' ? FAILED.connect(why) : FAILED.reset(why));
-      // What a listener throws is a fault of this process.
+      // Any other error was thrown by a listener and is a bug in this process, so rethrow it.
       if (!isBroken) throw error;
     }
   };
 
   readonly #onHeaders = (flags: number, stream: number, bytes: Buffer, from: number, to: number): void => {
-    // Every block is read, whatever became of its call.
+    // Decode the block even if its call is gone, because every block updates the HPACK table.
     const headers = this.#decoder.decode(bytes, from, to);
     this.#calls.get(stream)?.onHeaders(headers, (flags & FLAG.endStream) !== 0);
   };
@@ -215,7 +229,8 @@ export class Session implements Carrier {
   };
 
   #onData(flags: number, stream: number, bytes: Buffer, from: number, to: number): void {
-    // What comes is given back to the connection at once, so that one slow call does not hold up others.
+    // Replenish the connection's window whether or not the data was consumed, so that one slow call does not block the
+    // others.
     this.#owedBytes += to - from;
     if (this.#owedBytes >= this.#ports.receiveWindowBytes / 2) {
       this.#output.numbers(FRAME.window, 0, 0, this.#owedBytes);
@@ -233,19 +248,21 @@ export class Session implements Carrier {
 
   #onReset(call: Call | undefined, code: number): void {
     if (call === undefined) return;
-    // A reset is not answered with another one.
+    // Mark the sending half as ended, so that the reset is not answered with another reset.
     call.sending = 'ended';
     call.onEnd(code === CODE.refused ? FAILED.refused : FAILED.reset(`with code ${code}`));
   }
 
-  /** `lastStream`: the other side has not begun any call after this one, and never will. */
+  /**
+   * Handles GOAWAY. The server has not started any call above `lastStream` and never will, so those fail as refused.
+   */
   #onGoAway(lastStream: number): void {
     this.retire();
     for (const call of [...this.#calls.values()]) if (call.stream > lastStream) this.#onReset(call, CODE.refused);
   }
 
   #look(): void {
-    // A slow handshake is left to `Channel.renew`.
+    // A slow handshake has no timeout here. `Channel.renew` abandons it.
     if (this.state === 'greeting') return;
     const pulse = this.#pulse.look(++this.#looks * LOOK_MS, Infinity);
     if (pulse === 'gone') return this.end(FAILED.dropped);

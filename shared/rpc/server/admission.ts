@@ -1,6 +1,7 @@
 /**
- * Where the requests of clients enter a process, at whatever port (R14). A message is admitted once, by its bytes, as soon as its length is
- * known: so whatever has a permit can arrive in full, and half requests never wait for each other. The others are held back by flow control.
+ * R14: admission control for the client requests at all ports of a process. Each message gets one memory permit for its
+ * full size as soon as its length is known. An admitted message can therefore always be received completely, and partly
+ * received messages cannot deadlock. Flow control holds back the others.
  */
 import { memoryOf } from '../../base/budget.ts';
 import type { Memory, Permit } from '../../base/budget.ts';
@@ -12,8 +13,8 @@ import { realClock } from '../../process/clock.ts';
 import { defaultMemoryBytes } from '../../process/heap.ts';
 
 /**
- * Reads wait for memory (base/answers.ts), but the result of a write comes when it is chosen. Beyond so many times the
- * share, a large one is dropped.
+ * Large responses are dropped once unsent responses use this multiple of their memory share. Reads wait for memory
+ * (base/answers.ts), but a write's result arrives when it is chosen and cannot wait.
  */
 const ANSWERS_OVERDRAFT = 4;
 
@@ -27,9 +28,9 @@ export class Admission implements Resources {
   readonly memory: Resources['memory'];
   readonly scheduler: Scheduler;
   readonly timing: Timing;
-  /** Open connections at all ports for clients, which share the descriptors of the process. */
+  /** The number of open connections at all client ports, which share this process's file descriptors. */
   readonly connections = { count: 0 };
-  /** How many messages wait, by connection. */
+  /** The number of messages that wait for a permit, by connection. */
   readonly #waiting = new Map<string, number>();
 
   constructor({ memory, scheduler, timing }: Resources) {
@@ -38,18 +39,21 @@ export class Admission implements Resources {
     this.timing = timing;
   }
 
-  /** For a server that is no part of a role. */
+  /** Creates an Admission with its own budget and scheduler, for a server that is not part of a role. */
   static standalone(log: Log, bytes = defaultMemoryBytes()): Admission {
     const scheduler = new Scheduler({ now: () => performance.now(), nextTick: setImmediate });
     return new Admission({ memory: memoryOf(bytes, log, realClock), scheduler, timing: DEFAULT_TIMING });
   }
 
-  /** What the messages that wait for a permit may have sent so far. */
+  /** An upper bound on the bytes already received of messages that wait for a permit. */
   get waitingBytes(): number {
     return this.memory.waiting.used;
   }
 
-  /** While this is so, new work waits, and readers that stall are evicted soon. */
+  /**
+   * Whether unsent responses have used up their memory share. If so, new requests wait, and stalled readers are evicted
+   * sooner.
+   */
   get areAnswersFull(): boolean {
     return this.memory.answers.isFull;
   }
@@ -63,13 +67,19 @@ export class Admission implements Resources {
     return this.areAnswersFull ? undefined : this.memory.requests.tryTake(bytes);
   }
 
-  /** The line has a limit too. Each connection may have one request in it, so that a busy client shuts nobody out. */
+  /**
+   * Whether a request may join the queue for permits, which has its own memory limit. Even when the queue is full, each
+   * connection may have one request in it, so that a busy client cannot lock others out.
+   */
   mayWait(connection: string, heldBytes: number): boolean {
     const { used, max } = this.memory.waiting;
     return used + heldBytes <= max || !this.#waiting.has(connection);
   }
 
-  /** Calls back with a permit, round robin between connections. `heldBytes`: what the message costs meanwhile. Returns how to give up. */
+  /**
+   * Queues a message for a permit of `bytes`. Connections are served round robin. `heldBytes` is the memory that the
+   * message uses while it waits. Returns a function that cancels the wait.
+   */
   wait(connection: string, bytes: number, heldBytes: number, onAdmitted: (permit: Permit) => void): () => void {
     const { requests, waiting, answers } = this.memory;
     const held = waiting.force(heldBytes);

@@ -1,4 +1,4 @@
-/** What one side of a call has to send, and the other side does not take yet. `Sending` takes it from here. */
+/** The queue of one call's outgoing data that flow control has not let through yet. `Sending` drains it. */
 import type { Permit } from '../../base/budget.ts';
 import { PAYLOAD_BYTES_MAX } from './frames.ts';
 import { framed, prefixOf } from './output.ts';
@@ -13,11 +13,11 @@ interface Waiting {
 
 export abstract class Backlog {
   stream = 0;
-  /** Bytes that the other side takes now. */
+  /** The call's send window: how many more bytes the peer accepts on it. */
   sendWindow = 0;
-  /** Since when it has taken nothing of what waits, as far as anybody has looked. */
+  /** When a periodic check first found the queue not moving. Cleared whenever data is sent. */
   stalledSince: number | undefined;
-  /** A linked list: taking the first of a long array moves all others. */
+  /** The queue is a linked list, because `shift` on a long array moves every element. */
   #first: Waiting | undefined;
   #last: Waiting | undefined;
 
@@ -25,7 +25,7 @@ export abstract class Backlog {
     return this.#first !== undefined;
   }
 
-  /** What can be sent next, `most` bytes at most. */
+  /** Returns the next range of at most `most` bytes to send, without removing it. */
   part(most: number): { readonly bytes: Buffer; readonly from: number; readonly to: number } | undefined {
     const first = this.#first;
     if (first === undefined || most <= 0) return undefined;
@@ -33,7 +33,10 @@ export abstract class Backlog {
     return { bytes: first.bytes, from, to: Math.min(first.bytes.length, from + most) };
   }
 
-  /** So many bytes of it were sent. Returns the function to call if the message is complete. */
+  /**
+   * Records that `bytes` bytes of the first entry were sent. If that completes the entry, returns its `onSent` callback
+   * for the caller to run.
+   */
   sent(bytes: number): (() => void) | undefined {
     const first = this.#first;
     if (first === undefined) return undefined;
@@ -46,7 +49,7 @@ export abstract class Backlog {
     return first.onSent;
   }
 
-  /** Counts bytes that wait, unless their sender limits them itself. */
+  /** Charges queued bytes to a memory budget. A subclass whose writer limits its own queue does not implement this. */
   protected hold?(bytes: number): Permit;
 
   protected enqueue(bytes: Buffer, onSent: (() => void) | undefined): void {
@@ -56,7 +59,10 @@ export abstract class Backlog {
     this.#last = waiting;
   }
 
-  /** A small message is copied, because it may keep a whole pool of Node alive. A large one may be shared by many calls. */
+  /**
+   * Queues a message with its gRPC prefix. A small message is copied, because it could keep one of Node's buffer pools
+   * in memory. A large one is not, because many calls may share it.
+   */
   protected enqueueMessage(message: Buffer, onSent: (() => void) | undefined): void {
     if (message.length <= PAYLOAD_BYTES_MAX) return this.enqueue(framed(message), onSent);
     this.enqueue(prefixOf(message.length), undefined);

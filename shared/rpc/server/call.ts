@@ -1,4 +1,4 @@
-/** One call: what its caller sends, and what its handler answers. */
+/** The server side of one call: the interface for its handler, and the state that its connection keeps. */
 import type { Permit } from '../../base/budget.ts';
 import { Backlog } from './backlog.ts';
 import { deflate } from './gzip.ts';
@@ -9,121 +9,136 @@ import { OK, STATUS } from './response-headers.ts';
 import type { CallStatus, Fields } from './response-headers.ts';
 import { PAYLOAD_BYTES_MAX } from './frames.ts';
 
-/** What happens to a call that takes or gives several messages. */
+/** Receives the messages of a call whose request is a stream. */
 export interface CallListener {
-  /** The message keeps its permit until the promise settles. */
+  /** Handles one message. If this returns a promise, the message's memory permit is held until the promise settles. */
   readonly onMessage: (message: Buffer) => void | Promise<void>;
-  /** The caller sends no more. */
+  /** Called when the client has sent its last message. */
   readonly onEnd: () => void;
 }
 
-/** What a handler knows of its call, and does with it. */
+/** A call as its handler sees it. */
 export interface ServedCall {
   readonly headers: RequestHeaders;
   /** Address and port of the caller. */
   readonly peer: string;
-  /** What `identify` of the server returned for the connection. */
+  /** The value that the server's `identify` option returned for the connection. */
   readonly identity: unknown;
-  /** Of the request, until the handler ends the call; on a stream, of the message at hand. A member needs none. */
+  /**
+   * The memory permit of the request, held until the handler ends the call. On a stream, it is that of the current
+   * message. Calls from members have none.
+   */
   readonly permit?: Permit | undefined;
   /** When the call must have ended, in milliseconds of `performance.now()`. A handler may bring it forward. */
   deadline: number;
   /**
-   * Called once, if nobody waits for the answer any more: the caller is gone or gave up, or the deadline is over. The handler still ends the
-   * call when its work has ended; until then the call keeps its permit.
+   * Called once if the response is not wanted any more, because the client disconnected or cancelled, or the deadline
+   * passed. The handler must still end the call when its work is done; the permit is held until then.
    */
   onCancelled: (() => void) | undefined;
   /** Called once everything is sent, the status included. */
   onEnded: (() => void) | undefined;
-  /** Sends the headers of the answer before there is a message: the caller hears that the call was taken. */
+  /** Sends the response headers before the first message, which tells the client that the call was accepted. */
   start(fields?: Fields): void;
-  /** The only message of the answer, and its end. */
+  /** Sends a single response message and ends the call. */
   respond(message: Buffer, status?: CallStatus): void;
-  /** Sends a message. `onSent`: it has left, as far as the caller takes it; not called for a call that was cancelled. */
+  /**
+   * Sends a message. `onSent` is called once flow control has let all of it through, and never if the call is cancelled
+   * first.
+   */
   write(message: Buffer, onSent?: () => void): void;
   /** Sends the next piece of a message, which has `length` bytes in all. */
   writePiece(piece: Uint8Array, length: number, onSent: () => void): void;
-  /** Ends the call once everything before is sent. */
+  /** Ends the call after all queued messages have been sent. */
   end(status?: CallStatus): void;
   /** Ends the call now. Messages that were not sent are dropped. */
   fail(status: CallStatus): void;
-  /** The listener gets no messages until `resume`, and the caller can send no more than its window. */
+  /** Stops delivering messages until `resume`. Flow control then stops the client after one window. */
   pause(): void;
   resume(): void;
 }
 
-/** How the methods of a server are called. */
+/** The handler of one method, at the byte level. */
 export type Route =
-  /** One request. `handle` answers with `respond`, or with `write` and `end`, now or later. */
+  /** A method with a single request. `handle` responds, now or later, with `respond` or with `write` and `end`. */
   | {
       readonly kind: 'single';
       readonly handle: (request: Buffer, call: ServedCall) => void;
-      /** A call was refused for lack of memory, before `handle`. */
+      /** Called instead of `handle` if the call is refused for lack of memory. */
       readonly onRefused?: (code: number) => void;
     }
   | { readonly kind: 'stream'; readonly open: (call: ServedCall) => CallListener };
 
-/** The connection of a call. */
+/** The operations that a call needs from its connection. */
 export interface Carrier {
   readonly peer: string;
   readonly identity: unknown;
-  /** Sends the headers of the answer. */
+  /** Sends the response headers. */
   readonly start: (call: Call, fields: Fields) => void;
-  /** Sends a small message at once, if nothing holds it up. */
+  /** Sends a small message immediately if flow control allows it. Returns whether it was sent. */
   readonly sendNow: (call: Call, message: Buffer) => boolean;
-  /** Counts bytes that wait to be sent. */
+  /** Charges unsent response bytes to the memory budget. */
   readonly hold: (bytes: number) => Permit;
-  /** Whether so much is unsent in this process that a large answer cannot wait. */
+  /** Whether this process has so much unsent response data that a large response must be dropped. */
   readonly isOverdrawn: () => boolean;
-  /** Sends what the call has, as far as the windows allow. */
+  /** Sends the call's queued data, as far as flow control allows. */
   readonly send: (call: Call) => void;
-  /** The call has ended with this status, and everything before it is sent. */
+  /** Sends the final status and removes the call. All its messages have been sent by then. */
   readonly end: (call: Call, status: CallStatus) => void;
-  /** Messages are taken again. */
+  /** Resumes delivering messages to a call that was paused. */
   readonly resume: (call: Call) => void;
 }
 
-/** What a message that waits to be sent costs beyond its bytes. */
+/** The memory that is charged for a queued message in addition to its bytes. */
 const WAITING_BYTES = 256;
 
 export class Call extends Backlog implements ServedCall {
   readonly headers: RequestHeaders;
   readonly route: Route;
   deadline: number;
-  /** When it came. */
+  /** When the call's headers arrived, in milliseconds of `performance.now()`. */
   readonly began: number;
   readonly reader: MessageReader;
   listener: CallListener | undefined;
   onCancelled: (() => void) | undefined;
-  /** Bytes that the caller may send. */
+  /** The call's receive window: how many more bytes the client may send. */
   receiveWindow: number;
   permit: Permit | undefined;
-  /** Of the message that comes next. `throttled`: it waits until the handler is done with an earlier one. */
+  /**
+   * The admission state of the next message. `waiting` means that it is queued for a memory permit; `throttled` that it
+   * waits until the handler has finished an earlier message.
+   */
   admission: 'none' | 'waiting' | 'throttled' | 'admitted' = 'none';
-  /** When its last wait for a permit ended. Until then, its client could not send. */
+  /**
+   * When the call last got a permit after waiting. The client could not send before then, so that time does not count
+   * as a stall.
+   */
   admittedAt = 0;
-  /** Leaves the line for permits. */
+  /** Cancels the call's wait for a memory permit. */
   giveUp: (() => void) | undefined;
-  /** Messages that the handler is at work on. */
+  /** The number of messages that the handler is still processing. */
   messagesInWork = 0;
   isDelivering = false;
-  /** Whether the caller has sent everything, and whether all of it was handed on. */
+  /**
+   * `hasEnded` is true once the client has sent END_STREAM, and `isComplete` once all its messages have been delivered
+   * too.
+   */
   hasEnded = false;
   isComplete = false;
-  /** Whether the headers of the answer were sent. */
+  /** Whether the response headers have been sent. */
   hasStarted = false;
   isPaused = false;
-  /** The request of a call that has one, until the caller has ended. */
+  /** The message of a call with a single request. It is held here until the client sends END_STREAM. */
   request: Buffer | undefined;
   onEnded: (() => void) | undefined;
-  /** It is no gRPC: its data has no prefixes, and its answer no trailers. */
+  /** True for a plain HTTP/2 request. Its body has no gRPC message prefixes, and its response no trailers. */
   isHttp = false;
   /** Whether the handler was called. */
   isHandled = false;
   readonly #carrier: Carrier;
-  /** How the answer is sent. The client of a stream may take its time. */
+  /** Whether the response is a single message or a stream. A client may read a stream slowly without being evicted. */
   form: 'unary' | 'stream' = 'unary';
-  /** Of a message that is sent in pieces. */
+  /** The bytes still to be written of a message that is being sent with `writePiece`. */
   #missingBytes = 0;
   #status: CallStatus | undefined;
   #state: 'open' | 'done' = 'open';
@@ -155,7 +170,7 @@ export class Call extends Backlog implements ServedCall {
     return this.#carrier.identity;
   }
 
-  /** Whether its messages are wanted: it was not given up, and its end is not decided. */
+  /** Whether the call is still active: it has not been cancelled, and no final status has been set. */
   get isOpen(): boolean {
     return this.#state === 'open' && this.#status === undefined;
   }
@@ -176,7 +191,8 @@ export class Call extends Backlog implements ServedCall {
       this.#carrier.end(this, OK);
       return;
     }
-    // What was asked for may have been done, so this is no refusal.
+    // Drop a large response if memory is overdrawn. The request may have taken effect, so the status must not look like
+    // a refusal.
     if (this.isOpen && message.length > PAYLOAD_BYTES_MAX && this.#carrier.isOverdrawn())
       return this.fail({
         code: STATUS.unavailable,
@@ -186,7 +202,7 @@ export class Call extends Backlog implements ServedCall {
     this.end(status);
   }
 
-  /** Sends bytes as they are, for what is no gRPC. */
+  /** Sends bytes without a gRPC message prefix, for a plain HTTP response. */
   writeBody(bytes: Buffer, onSent?: () => void): void {
     if (!this.isOpen) return;
     this.enqueue(bytes, onSent);
@@ -231,7 +247,7 @@ export class Call extends Backlog implements ServedCall {
   }
 
   fail(status: CallStatus): void {
-    // Not everything before the end was sent, so that end is not true any more.
+    // Queued messages are about to be dropped, so a status that was set earlier, such as OK, must be replaced.
     if (this.hasWaiting) this.#status = undefined;
     this.drop();
     this.end(status);
@@ -249,21 +265,22 @@ export class Call extends Backlog implements ServedCall {
 
   // ── for the connection ───────────────────────────────────────────────────────────────────────────────────────────────
 
-  /** The status to end with, once nothing waits; the call has then ended. */
+  /** If a final status is set and no message is queued, marks the call as done and returns that status. */
   finish(): CallStatus | undefined {
     if (this.#state !== 'open' || this.hasWaiting || this.#status === undefined) return undefined;
     this.#state = 'done';
     return this.#status;
   }
 
-  /** Nobody waits for an answer. */
+  /** Marks the call as cancelled, drops its queued messages, and notifies the handler. */
   cancel(): void {
     if (this.#state !== 'open') return;
     this.#state = 'done';
     this.drop();
-    // A request stays in memory until its handler ends the call.
+    // A running handler still holds its single request in memory, so that permit is released only when the handler ends
+    // the call.
     if (!this.isHandled || this.route.kind === 'stream') this.permit?.release();
-    // A handler that has ended the call still waits to hear that it is over.
+    // Notify the handler even if it has already called `end`, because it will not get `onEnded` now.
     if (this.isHandled) this.onCancelled?.();
   }
 }

@@ -1,4 +1,7 @@
-/** One connection: its socket, the frames that belong to no call, what is sent for the calls, and its end. */
+/**
+ * The server side of one HTTP/2 connection: its socket, the connection-level frames, the output of its calls, and its
+ * shutdown.
+ */
 import type { Socket } from 'node:net';
 import type { Call, Carrier } from './call.ts';
 import { FrameReader } from './frame-reader.ts';
@@ -26,18 +29,24 @@ import { clientOf } from '../../base/tenant-queue.ts';
 import { linger, namesThisHost, peerOf } from './socket.ts';
 import type { Permit } from '../../base/budget.ts';
 
-/** What the connections of a server share. */
+/** The state and callbacks that a server shares with all its connections. */
 export interface Hub extends RequestHub {
-  /** Calls `flush` at the end of this tick. */
+  /** Schedules `connection.flush` for the end of this tick. */
   readonly later: (connection: Connection) => void;
   readonly onClosed: (connection: Connection) => void;
 }
 
-/** The byte of the ping that follows the first GOAWAY: its answer says that the caller has read that. */
+/**
+ * The payload byte of the ping that follows the first GOAWAY. The ping's acknowledgement proves that the client has
+ * read the GOAWAY.
+ */
 const WARNING = 1;
-/** Time for the peer to read why the connection ends. */
+/** How long a refused connection stays open so that the peer can read the GOAWAY with the reason. */
 const LINGER_MS = 500;
-/** A call may come in 14 bytes, and one read may bring thousands. Other work may go first after so long. */
+/**
+ * The longest time that a connection parses frames before it yields to other work. A call can be as small as 14 bytes,
+ * so one read may contain thousands.
+ */
 const STEP_MS = 1;
 const NO_FIELDS: Fields = [];
 
@@ -45,7 +54,7 @@ export class Connection implements Carrier {
   readonly peer: string;
   readonly identity: unknown;
   readonly #hub: Hub;
-  /** Its name for the scheduler. */
+  /** The key by which the scheduler shares time fairly between clients. */
   readonly #client: string;
   readonly #socket: Socket;
   readonly #frames: FrameReader;
@@ -55,19 +64,25 @@ export class Connection implements Carrier {
   readonly #sending: Sending<Call>;
   readonly #requests: Requests;
   #isReading = false;
-  /** Whether `flush` will be called at the end of this tick. */
+  /** Whether a call of `flush` is scheduled for the end of this tick. */
   #isDirty = false;
   readonly #pulse: Pulse;
   readonly #began: number;
-  /** When it last had a call, and the last stream by then. */
+  /**
+   * When the connection last had a call, and the highest stream id at the last tick. Together they detect an idle
+   * connection.
+   */
   #busyAt: number;
   #seenStream = 0;
-  /** `warned`: the caller knows that it is to begin no more calls. */
+  /**
+   * `warned` means that the first GOAWAY was sent, but new calls are still accepted. `retiring` means that the final
+   * GOAWAY was sent.
+   */
   #state: 'open' | 'warned' | 'retiring' | 'ended' | 'refused' | 'closed' = 'open';
-  /** Looks since the caller was warned. */
+  /** The number of ticks since the first GOAWAY. */
   #looks = 0;
 
-  /** `identity`: what calls say of their caller. */
+  /** `identity` becomes `ServedCall.identity` for every call on this connection. */
   constructor(socket: Socket, isPlain: boolean, hub: Hub, identity?: unknown) {
     this.#hub = hub;
     this.identity = identity;
@@ -100,14 +115,14 @@ export class Connection implements Carrier {
       hub,
       output: this.#output,
       sending: this.#sending,
-      // Not within the work that has given its permit back.
+      // Use a microtask, so that the delivery does not run inside the code that released the permit.
       deliverLater: (call) => queueMicrotask(() => this.#schedule(() => this.resume(call))),
       onGone: () => {
         if (this.calls.size === 0 && (this.#state === 'retiring' || this.#input.hasEnded)) this.#finish();
       },
     });
     this.#input = this.#listen();
-    // At once: some clients begin no call before they have the settings.
+    // Send SETTINGS immediately, because some clients start no call before they have them.
     this.#output.greet(limits.connectionWindowBytes, [
       [SETTING.streams, limits.callsPerConnectionMax],
       [SETTING.window, limits.callWindowBytes],
@@ -118,7 +133,7 @@ export class Connection implements Carrier {
 
   #listen(): Input {
     const socket = this.#socket;
-    // It is followed by `close`.
+    // Errors can be ignored here, because each is followed by `close`.
     socket.on('error', () => undefined);
     socket.on('close', () => {
       this.#state = 'closed';
@@ -126,13 +141,14 @@ export class Connection implements Carrier {
       this.#hub.onClosed(this);
     });
     return new Input(socket, {
-      // Members come first anyway, and beginning a slice costs more than such a message.
+      // Handle a member's short message without the scheduler. Members have priority anyway, and starting a time slice
+      // would cost more than the message.
       schedule: (step, isShort) => (isShort && this.#requests.isMember ? step() : this.#schedule(step)),
       read: this.#read.bind(this),
-      // A caller that does not read its answers is not read either.
+      // Stop reading from a client that is not reading its responses.
       isClogged: () => this.#isAlive && socket.writableLength > 0 && this.#output.isFull,
       onEnd: () => {
-        // Requests that are not complete never will be.
+        // The client has closed its side, so cancel the calls whose requests are incomplete.
         for (const call of [...this.calls.values()]) if (!call.hasEnded) this.#requests.cancel(call);
         if (this.calls.size === 0) this.#finish();
         else this.#pulse.probe(this.#output);
@@ -160,7 +176,7 @@ export class Connection implements Carrier {
     return isDone;
   }
 
-  /** Whatever goes wrong with one connection ends that one. */
+  /** Closes this connection after an error in handling its data, so that the error affects no other connection. */
   #onFault(error: unknown): void {
     this.refuse(error instanceof ConnectionError ? error : new ConnectionError(CODE.internal, String(error)));
   }
@@ -177,7 +193,7 @@ export class Connection implements Carrier {
     return this.#state !== 'ended' && this.#state !== 'refused' && this.#state !== 'closed';
   }
 
-  /** Sends everything of this tick. */
+  /** Writes the frames that were buffered during this tick, and pauses or resumes reading. */
   flush(): void {
     this.#isDirty = false;
     if (!this.#isAlive) return;
@@ -223,7 +239,8 @@ export class Connection implements Carrier {
     else if (status.code === 0) this.#output.frame(FRAME.data, FLAG.endStream, call.stream, []);
     else return this.#requests.reset(call.stream, CODE.internal);
     if (call.hasEnded) return;
-    // What still comes is not needed. After a reset, curl would show an error in the place of the answer.
+    // The client is still sending, but the rest is not needed. Reset a gRPC call. For plain HTTP, just ignore the data,
+    // because curl would show a reset as an error instead of the response.
     if (call.isHttp) this.#requests.ignore(call.stream);
     else this.#requests.reset(call.stream, CODE.none);
   }
@@ -285,7 +302,7 @@ export class Connection implements Carrier {
         requireStream(stream === 0);
         return;
       default:
-        // Frames of other kinds are to be ignored (section 5.5).
+        // Unknown frame types must be ignored (RFC 9113, section 5.5).
         return;
     }
   }
@@ -309,9 +326,13 @@ export class Connection implements Carrier {
     if ((flags & FLAG.ack) !== 0 && this.#state === 'warned' && payload[0] === WARNING) this.#retire();
   }
 
-  // ── time, and the end ────────────────────────────────────────────────────────────────────────────────────────────────
+  // ── timeouts and shutdown
+  // ────────────────────────────────────────────────────────────────────────────────────────────
 
-  /** Ends the calls whose time is over. Returns when that is the case for the next one. */
+  /**
+   * Ends the calls that have passed their deadline or waited too long for a permit. Returns the time at which the next
+   * one expires.
+   */
   expire(now: number): number {
     let next = Infinity;
     for (const call of this.calls.values()) {
@@ -328,7 +349,7 @@ export class Connection implements Carrier {
     this.#requests.cancel(call);
   }
 
-  /** Evicts a call whose client has stalled, in sending its request or in taking its answer. */
+  /** Ends a call whose client has stalled in sending its request or in reading its response. */
   #evictIfStalled(call: Call, now: number, isMoving: boolean): void {
     const { limits, admission } = this.#hub;
     const isComing = call.isHttp ? !call.hasEnded : !call.isHandled && !call.isComplete;
@@ -341,7 +362,8 @@ export class Connection implements Carrier {
       this.#hub.refused('request.time');
       return this.#endLate(call, 'the request did not come to its end in time');
     }
-    // A call that waits behind the other calls of a slow client has not stalled.
+    // A call is not stalled if its own window is open and the connection is moving: it is only queued behind other
+    // calls.
     if (!call.hasWaiting || (call.sendWindow > 0 && isMoving)) {
       call.stalledSince = undefined;
       return;
@@ -360,12 +382,12 @@ export class Connection implements Carrier {
     return patienceMs(usualMs, this.#isMemoryFull, this.#hub.admission.timing);
   }
 
-  /** Call it about every `tickMs`. */
+  /** Checks the connection for stalls, silence, idleness and age. Call this about every `tickMs`. */
   tick(now: number): void {
     const { limits } = this.#hub;
     const isMute = this.#requests.lastStream === 0 && now - this.#began > limits.firstRequestMsMax;
     if (isMute && !this.#frames.hasPreface) return this.#giveUp('first.request.time', 'it never spoke HTTP/2');
-    // A full socket is left to `Pulse`.
+    // A full socket counts as moving here, because `Liveness` detects that stall for the whole connection.
     const isMoving = this.#sending.hasMoved() || this.#socket.writableLength > 0;
     for (const call of this.calls.values()) this.#evictIfStalled(call, now, isMoving);
     const pulse = this.#pulse.look(now, this.#patienceMs(limits.stallMsMax));
@@ -375,15 +397,16 @@ export class Connection implements Carrier {
     if (this.calls.size > 0 || this.#requests.lastStream !== this.#seenStream) this.#busyAt = now;
     this.#seenStream = this.#requests.lastStream;
     if (this.#state === 'warned') {
-      // The first look may come right after the warning.
+      // If the ping is not acknowledged, continue at the second tick, because the first may come right after the
+      // GOAWAY.
       if (++this.#looks > 1) this.#retire();
     } else if (isMute || now - this.#began > limits.ageMsMax || now - this.#busyAt > limits.idleMsMax) this.retire();
     this.flush();
   }
 
   /**
-   * Takes no more calls, and ends after the last one. The caller is told before, and its answer awaited: what it has begun by then is still
-   * served.
+   * Shuts the connection down gracefully. It sends GOAWAY and a ping, and still serves calls that the client starts
+   * before it acknowledges the ping. The connection closes after the last call.
    */
   retire(): void {
     if (this.#state !== 'open') return;
@@ -393,7 +416,10 @@ export class Connection implements Carrier {
     this.flush();
   }
 
-  /** Retires if a new connection may lead to another server. Others are spared: clients of grpc-js with keepalive give up their streams. */
+  /**
+   * Retires the connection if the client may have dialled a load balancer, so that reconnecting can lead to another
+   * server. Other connections are left alone, because grpc-js clients with keepalive abort their streams after GOAWAY.
+   */
   refer(): void {
     const { authority, isMember } = this.#requests;
     if (!isMember && authority !== '' && !namesThisHost(authority, this.#socket.localAddress)) this.retire();
@@ -407,12 +433,12 @@ export class Connection implements Carrier {
     if (this.calls.size === 0) this.#finish();
   }
 
-  /** Sends what is left, and nothing after it. */
+  /** Flushes the remaining frames and half-closes the socket. */
   #finish(): void {
     if (!this.#isAlive) return;
     this.#output.flushAll();
     this.#state = 'ended';
-    // A caller that goes on sending does not keep its connection.
+    // Destroy the socket after a while, so that a client cannot hold it open by continuing to send.
     this.#socket.end(() => {
       linger(this.#socket, this.#hub.limits.keepaliveAnswerMsMax);
     });
@@ -423,7 +449,7 @@ export class Connection implements Carrier {
     this.#pulse.cutOff();
   }
 
-  /** Ends the connection and says why. */
+  /** Closes the connection with a GOAWAY that carries the error's code. */
   refuse({ code, message, refusal }: ConnectionError): void {
     if (!this.#isAlive) return;
     this.#hub.refused(refusal, this.peer, message);
@@ -432,11 +458,12 @@ export class Connection implements Carrier {
     this.#state = 'refused';
     for (const call of [...this.calls.values()]) this.#requests.cancel(call);
     this.#socket.end();
-    // What still comes is thrown away: a socket that is closed with unread bytes resets, and the caller may never read why.
+    // Keep reading and discarding data for a moment. Closing a socket with unread data sends a TCP reset, and the
+    // client could lose the GOAWAY.
     linger(this.#socket, LINGER_MS);
   }
 
-  /** Ends the connection without a word, also where the caller does not read. */
+  /** Closes the connection immediately, without GOAWAY and without waiting for the client to read. */
   destroy(): void {
     this.#socket.destroy();
   }

@@ -1,15 +1,21 @@
-/** Cuts what arrives on one connection into frames, and joins the pieces of a header block. */
+/** Splits the bytes of one connection into HTTP/2 frames, and joins the CONTINUATION frames of a header block. */
 import { CODE, ConnectionError, FLAG, FRAME, HEAD_BYTES, PAYLOAD_BYTES_MAX, PREFACE } from './frames.ts';
 
 export interface FrameListener {
-  /** The payload is bytes [from, to) of `bytes`, which is only good until the next read. */
+  /**
+   * Called for each frame other than headers. The payload is the range [from, to) of `bytes`, which is valid only until
+   * the next read.
+   */
   readonly onFrame: (type: number, flags: number, stream: number, bytes: Buffer, from: number, to: number) => void;
-  /** A whole header block. */
+  /** Called with a complete header block. */
   readonly onHeaders: (flags: number, stream: number, bytes: Buffer, from: number, to: number) => void;
 }
 
 const NOTHING = Buffer.alloc(0);
-/** Bytes of a header block in all its frames: what the largest one that is allowed needs, and as much again. */
+/**
+ * The size limit of a header block across all its frames. It leaves ample room for the largest headers that a request
+ * may have.
+ */
 const BLOCK_BYTES_MAX = 64 * 1024;
 const BLOCK_FRAMES_MAX = 16;
 
@@ -24,26 +30,28 @@ export class FrameReader {
   readonly #listener: FrameListener;
   #rest: Buffer = NOTHING;
   #hasPreface: boolean;
-  /** Header frames whose block goes on. */
+  /** The header block that is waiting for CONTINUATION frames, if any. */
   #block: Block | undefined;
 
   constructor(listener: FrameListener, way: 'from a client' | 'from a server' = 'from a client') {
-    // Only a client sends one.
+    // Only clients send the connection preface, so do not expect one from a server.
     this.#hasPreface = way === 'from a server';
     this.#listener = listener;
   }
 
-  /** Whether the caller speaks HTTP/2. */
+  /** Whether the HTTP/2 connection preface has been received. */
   get hasPreface(): boolean {
     return this.#hasPreface;
   }
 
   /**
-   * Returns false if it stopped at `until`, a moment of `performance.now()`: the next read goes on from there. Throws a ConnectionError for
-   * what is no HTTP/2. Keeps no view of `chunk`.
+   * Parses frames from `chunk`, and keeps no reference to it. Returns false if it stopped early because
+   * `performance.now()` reached `until`; the next call continues from there. Throws a ConnectionError for invalid
+   * HTTP/2.
    */
   read(chunk: Buffer, until = Infinity): boolean {
-    // Nearly every read of a large message ends within a frame, and only the end of that frame needs to be copied to its beginning.
+    // Reads of a large message usually end in the middle of a frame. Append only the missing part of that frame to the
+    // leftover, instead of copying the whole chunk.
     const rest = this.#rest;
     const missing =
       this.#hasPreface && rest.length >= HEAD_BYTES ? HEAD_BYTES + rest.readUIntBE(0, 3) - rest.length : 0;
@@ -118,12 +126,12 @@ export class FrameReader {
   }
 }
 
-/** Where the content of a payload begins. */
+/** Returns the offset of a payload's content, after the pad length if there is one. */
 export function contentStart(flags: number, from: number): number {
   return (flags & FLAG.padded) === 0 ? from : from + 1;
 }
 
-/** Where it ends. */
+/** Returns the end of a payload's content, before any padding. */
 export function contentEnd(flags: number, bytes: Buffer, from: number, to: number): number {
   if ((flags & FLAG.padded) === 0) return to;
   const end = to - (bytes[from] ?? 0);

@@ -1,4 +1,4 @@
-/** The numbers of HTTP/2 (RFC 9113, sections 6 and 7). */
+/** The constants of HTTP/2 (RFC 9113, sections 6 and 7). */
 import type { Refusal } from './limits.ts';
 
 export const FRAME = {
@@ -39,18 +39,18 @@ export const SETTING = {
   headerBytes: 6,
 } as const;
 
-/** What a client sends first. */
+/** The connection preface, which a client sends before its first frame. */
 export const PREFACE = Buffer.from('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n');
-/** Bytes before the payload of a frame. */
+/** The size of a frame header. */
 export const HEAD_BYTES = 9;
-/** Bytes of a payload that every peer takes. */
+/** The largest frame payload that every peer must accept. */
 export const PAYLOAD_BYTES_MAX = 16_384;
-/** What both sides may send before they hear of windows. */
+/** The initial flow-control window, before any SETTINGS or WINDOW_UPDATE. */
 export const WINDOW_BYTES = 65_535;
 export const WINDOW_BYTES_MAX = 2 ** 31 - 1;
 export const STREAM_MAX = 2 ** 31 - 1;
 
-/** The peer broke the protocol, or a limit: the connection ends, with this code. */
+/** The peer violated the protocol or exceeded a limit. The connection is closed with this HTTP/2 error code. */
 export class ConnectionError extends Error {
   override readonly name = 'ConnectionError';
   readonly code: ErrorCode;
@@ -72,13 +72,13 @@ export function requireStream(isRight: boolean): void {
 }
 
 interface Settings {
-  /** Each size of the header table, in order. */
+  /** Every SETTINGS_HEADER_TABLE_SIZE value in the frame, in order. */
   readonly tableBytes: number[];
   readonly window: number | undefined;
   readonly streams: number | undefined;
 }
 
-/** The settings of a peer that concern us. Throws if a value is illegal. */
+/** Parses a SETTINGS payload and returns the settings that we use. Throws if a value is illegal. */
 export function readSettings(payload: Buffer): Settings {
   let streams: number | undefined;
   const tableBytes: number[] = [];

@@ -1,46 +1,67 @@
 /**
- * Limits the bytes of a caller's TLS handshake. OpenSSL would take 100 KB of certificates from an unauthenticated client, and Node has no setting for that.
+ * Limits the size of a client's TLS handshake. OpenSSL would accept 100 KB of certificates from an unauthenticated
+ * client, and Node has no setting for that.
  *
- * Node's TLS reads from the system by itself, and a stream in between makes every call a fifth more costly. So it is stopped for the
- * handshake, and gets that from here.
+ * Node's TLS layer reads directly from the socket, and a counting stream in between would make every call 20% more
+ * expensive. So its reading is stopped during the handshake, and this file reads the bytes and feeds them in.
  */
 import { constants } from 'node:crypto';
 import { readSync } from 'node:fs';
 import { TLSSocket } from 'node:tls';
 import type { Server } from 'node:tls';
 
-/** What a caller may send before the server's hello. A key share for ML-KEM needs 1.2 KiB, and a session ticket of another server may hold the caller's certificate. */
+/**
+ * Maximum bytes from a client before the ServerHello. An ML-KEM key share needs 1.2 KiB, and a session ticket from
+ * another server may contain the client's certificate.
+ */
 const HELLO_BYTES_MAX = 12 * 1024;
-/** What it may send from then to the end of the handshake. A chain of four RSA keys of 4,096 bits needs 7 KiB. */
+/**
+ * Maximum bytes from a client between the ServerHello and the end of the handshake. A chain of four 4,096-bit RSA
+ * certificates needs 7 KiB.
+ */
 export const CERTIFICATES_BYTES_MAX = 10 * 1024;
 
 const LARGE_HELLO = `its hello takes more than ${HELLO_BYTES_MAX} bytes, which is a fixed limit`;
 const LARGE_CHAIN = `its certificates take more than ${CERTIFICATES_BYTES_MAX} bytes, which is a fixed limit: show a shorter chain`;
 
-/** SSL_OP_NO_RX_CERTIFICATE_COMPRESSION, which Node does not name. */
+/** OpenSSL's SSL_OP_NO_RX_CERTIFICATE_COMPRESSION, for which Node exports no constant. */
 const NO_COMPRESSION = 2 ** 34;
 
-/** Options for a server: each caller shows its certificates in full. A resumed session would skip their check, and compression or the renegotiation of TLS 1.2 their limit. */
+/**
+ * TLS server options that force a full handshake. Session resumption would skip the certificate check. Certificate
+ * compression and TLS 1.2 renegotiation would bypass the size limit.
+ */
 export const FULL_HANDSHAKES = {
   secureOptions:
     constants.SSL_OP_NO_TICKET +
     constants.SSL_OP_NO_RENEGOTIATION +
     constants.SSL_OP_CIPHER_SERVER_PREFERENCE +
     NO_COMPRESSION,
-  /** It is among the options above. Node would add it in a way that cuts them to 32 bits. */
+  /**
+   * The server's cipher preference is already set in `secureOptions`. If this were true, Node would add it with a
+   * bitwise OR, which truncates the options to 32 bits.
+   */
   honorCipherOrder: false,
 } as const;
 
-/** Nothing says when bytes have come. The pause between two looks is this part of the time so far, up to a limit. */
+/**
+ * No event signals new bytes, so the socket is polled. The polling interval is this fraction of the time waited so far,
+ * up to `PAUSE_MS_MAX`.
+ */
 const PAUSE_PART = 1 / 4;
 const PAUSE_MS_MAX = 1_000;
 
-/** TLS 1.3 makes this key before the server's hello leaves. Only with that hello can the caller encrypt its certificates. In TLS 1.2, they share the limit of the hello. */
+/**
+ * The key log line that marks the ServerHello in TLS 1.3; the client cannot encrypt its certificates before then. TLS
+ * 1.2 has no such line, so its whole handshake counts against `HELLO_BYTES_MAX`.
+ */
 const HELLO_KEY = 'CLIENT_HANDSHAKE_TRAFFIC_SECRET ';
 
-/** Not documented by Node, which itself uses `receive` for bytes that were read before TLS began. */
+/**
+ * Node's undocumented handle of a TLS socket. Node itself uses `receive` for bytes that were read before TLS started.
+ */
 interface Handle {
-  /** Negative once it is closed, and on Windows. */
+  /** The file descriptor. It is negative after the socket is closed, and always on Windows. */
   readonly fd: number;
   /** While it is true, Node does not call `readStart`. */
   reading: boolean;
@@ -51,10 +72,13 @@ interface Handle {
 
 const scratch = Buffer.allocUnsafeSlow(HELLO_BYTES_MAX);
 
-/** What each server does with a new socket. */
+/** For each registered server, the callback for its new sockets. Undefined until `_init` has been patched. */
 let onSockets: WeakMap<object, (socket: TLSSocket) => void> | undefined;
 
-/** No event of Node names a socket before its hello was handled. So this follows its private `_init`; other servers are left alone. */
+/**
+ * Calls `onSocket` for each new TLS socket of `server`. Node has no event for a socket before its ClientHello is
+ * processed, so this patches the private `_init`. Sockets of other servers are not affected.
+ */
 function onNewSocket(server: Server, onSocket: (socket: TLSSocket) => void): void {
   if (onSockets === undefined) {
     const known = (onSockets = new WeakMap<object, (socket: TLSSocket) => void>());
@@ -62,7 +86,7 @@ function onNewSocket(server: Server, onSocket: (socket: TLSSocket) => void): voi
     const init = Reflect.get(prototype, '_init');
     prototype._init = function (this: TLSSocket, ...args) {
       const result = init.apply(this, args);
-      // A client's socket has none, whatever Node's types say.
+      // An outgoing socket has no `server`, despite Node's types.
       const { server } = this as { readonly server?: object };
       if (server) known.get(server)?.(this);
       return result;
@@ -71,7 +95,7 @@ function onNewSocket(server: Server, onSocket: (socket: TLSSocket) => void): voi
   onSockets.set(server, onSocket);
 }
 
-/** A caller that sends too much in its handshake is reported as `tlsClientError`. */
+/** Applies the handshake size limits to `server`. A client that exceeds them is reported through `tlsClientError`. */
 export function boundHandshakes(server: Server): void {
   const handshakes = new WeakMap<TLSSocket, Handshake>();
   onNewSocket(server, (socket) => {
@@ -83,7 +107,7 @@ export function boundHandshakes(server: Server): void {
   });
 }
 
-/** Undefined if the socket has no descriptor from which to read. */
+/** Returns the socket's handle, or undefined if it has no file descriptor to read from. */
 function handleOf(socket: TLSSocket): Handle | undefined {
   const { _handle: handle } = socket as unknown as { readonly _handle: Handle | null };
   return handle !== null && handle.fd >= 0 ? handle : undefined;
@@ -100,11 +124,11 @@ class Handshake {
   constructor(socket: TLSSocket, handle: Handle) {
     this.#socket = socket;
     this.#handle = handle;
-    // Node keeps the address once it was asked for. A refusal is logged after the socket has ended.
+    // Read the address now so that Node caches it. A refusal is logged only after the socket has closed.
     Reflect.get(socket, 'remoteAddress');
     handle.readStop();
     handle.reading = true;
-    // First, so that those who get the socket find it as Node left it.
+    // Run before the other listeners, so that they get a socket that reads normally again.
     socket.prependOnceListener('secure', () => {
       this.#isSecure = true;
       handle.readStart();
@@ -112,7 +136,7 @@ class Handshake {
     this.#plan();
   }
 
-  /** The server's hello leaves, and the caller's certificates come next. */
+  /** Call this when the ServerHello is sent. It starts the limit for the client's certificates. */
   greeted(): void {
     this.#began = performance.now();
     this.#leftBytes = CERTIFICATES_BYTES_MAX;
@@ -126,7 +150,8 @@ class Handshake {
   #plan(): void {
     if (this.#isOver) return;
     const pauseMs = Math.ceil((performance.now() - this.#began) * PAUSE_PART);
-    // A socket that does not read keeps no process alive, so this must: a stop waits for it.
+    // Do not unref this timer. A socket that is not reading does not keep the process alive, but a shutdown waits for
+    // it.
     setTimeout(this.#look, Math.min(pauseMs, PAUSE_MS_MAX));
   }
 
@@ -146,10 +171,13 @@ class Handshake {
     }
   }
 
-  /** How many bytes are now in `scratch`. Undefined: none have come. 0: the caller has left. */
+  /**
+   * Reads into `scratch` without blocking. Returns the number of bytes, undefined if none are available, or 0 if the
+   * client has disconnected.
+   */
   #read(): number | undefined {
     try {
-      // The descriptor is asked for each time: after a close, its number may be that of another file.
+      // Get the descriptor from the handle each time, because after a close the same number may belong to another file.
       return readSync(this.#handle.fd, scratch, 0, this.#leftBytes, null);
     } catch (error) {
       return (error as NodeJS.ErrnoException).code === 'EAGAIN' ? undefined : 0;

@@ -1,6 +1,6 @@
-/** Header fields, and what a gRPC server reads of those of a request. */
+/** HTTP/2 header fields, and the parsed headers of a gRPC request. */
 
-/** What a field means here. */
+/** The kinds of header fields that the server treats differently. */
 export const KIND = {
   metadata: 0,
   path: 1,
@@ -9,7 +9,7 @@ export const KIND = {
   contentType: 4,
   timeout: 5,
   encoding: 6,
-  /** No request may have it (RFC 9113, section 8.2). */
+  /** A field that makes a request malformed (RFC 9113, section 8.2). */
   forbidden: 7,
   scheme: 8,
   status: 9,
@@ -31,7 +31,7 @@ const KINDS: ReadonlyMap<string, Kind> = new Map<string, Kind>([
   ]),
 ]);
 
-/** Characters of a name: those of a token, but for capitals. */
+/** A valid field name: an HTTP token without upper-case letters. */
 const NAME = /^[!#$%&'*+.^_`|~0-9a-z-]+$/;
 
 const LINE_END = /[\0\r\n]/;
@@ -42,22 +42,30 @@ export function kindOf(name: string): Kind {
   return KINDS.get(name) ?? (NAME.test(name) ? KIND.metadata : KIND.forbidden);
 }
 
-/** Bytes that a field counts for beyond its text (RFC 7541, section 4.1). */
+/** The overhead that is added to each field's size (RFC 7541, section 4.1). */
 const FIELD_BYTES = 32;
 
-/** A header field. Those of the tables are shared, so a request that names them by number costs no text. */
+/**
+ * A parsed header field. Fields in the HPACK tables are shared between requests, so an indexed field allocates nothing.
+ */
 export class Field {
   readonly name: string;
   readonly value: string;
   readonly kind: Kind;
-  /** What the name alone means: another field may take it from the table, with another value. */
+  /**
+   * The kind according to the name alone. It is reused when another field takes this name from the table with a
+   * different value.
+   */
   readonly nameKind: Kind;
-  /** Its name begins with a colon. */
+  /** Whether this is a pseudo-header such as `:path`. */
   readonly isPseudo: boolean;
   readonly bytes: number;
-  /** A binary field may have several values, with commas between them. Each becomes a buffer, so each counts as a field. */
+  /**
+   * The number of comma-separated values in a `-bin` field, and otherwise 1. Each value counts towards the limit on
+   * fields, because each becomes a buffer.
+   */
   readonly values: number;
-  /** Of `grpc-timeout`: milliseconds, NaN if it is none. */
+  /** The value of a `grpc-timeout` field in milliseconds. NaN if it is invalid or this is another field. */
   readonly timeoutMs: number;
 
   constructor(name: string, value: string, kind: Kind = kindOf(name)) {
@@ -67,7 +75,7 @@ export class Field {
     this.isPseudo = name.charCodeAt(0) === COLON;
     this.bytes = name.length + value.length + FIELD_BYTES;
     this.timeoutMs = kind === KIND.timeout ? timeoutOf(value) : NaN;
-    // Each call has another timeout, and one that is a time needs no further look.
+    // Skip the remaining checks for a valid timeout. It differs in every call, so this is a hot path.
     const isTime = this.timeoutMs >= 0;
     this.kind = !isTime && (LINE_END.test(value) || (name === 'te' && value !== 'trailers')) ? KIND.forbidden : kind;
     this.values = !isTime && name.endsWith('-bin') ? value.split(',').length : 1;
@@ -91,12 +99,12 @@ function timeoutOf(value: string): number {
 }
 
 export interface HeaderLimits {
-  /** Bytes of all fields of a request, with 32 for each (RFC 9113, section 6.5.2). */
+  /** Maximum total size of a request's fields, counting 32 extra bytes for each (RFC 9113, section 6.5.2). */
   readonly bytesMax: number;
   readonly fieldsMax: number;
 }
 
-/** Two of them are limits, by their names. */
+/** Why a request's headers are rejected: they are malformed, or they exceed the named limit. */
 export type HeaderFault = 'malformed' | 'headers.max' | 'headers.size.max';
 
 /** The header fields of a request. */
@@ -104,7 +112,7 @@ export class RequestHeaders {
   path = '';
   method = '';
   scheme = '';
-  /** Of an answer, whose fields are read in the same way. */
+  /** The `:status` field. Only responses have one; the client side parses them with this class too. */
   status = '';
   /** The address that the caller dialled. */
   authority = '';
@@ -112,14 +120,14 @@ export class RequestHeaders {
   /** Infinity if the caller gave none. */
   timeoutMs = Infinity;
   encoding = 'identity';
-  /** Why the request cannot be taken. */
+  /** Why the request must be rejected. Undefined if its headers are valid. */
   fault: HeaderFault | undefined = undefined;
-  /** Everything that is not read above, in the order of the request. */
+  /** All other fields, in the order in which they were received. */
   readonly metadata: Field[] = [];
   readonly #limits: HeaderLimits;
   #bytes = 0;
   #fields = 0;
-  /** Names that begin with a colon come before all others. */
+  /** True once a regular field has been seen. A pseudo-header after that is malformed. */
   #isRegular = false;
 
   constructor(limits: HeaderLimits) {
@@ -134,7 +142,7 @@ export class RequestHeaders {
     return this.get('user-agent')?.includes('grpc-node-js') === true;
   }
 
-  /** The first value of a field of `metadata`. */
+  /** Returns the first value of the named field in `metadata`. */
   get(name: string): string | undefined {
     for (const field of this.metadata) if (field.name === name) return field.value;
     return undefined;

@@ -6,12 +6,12 @@ import { decodeHuffman } from './huffman.ts';
 import { STATIC_FIELDS } from './tables.ts';
 
 const STATIC = STATIC_FIELDS.map(([name, value]) => new Field(name, value));
-/** What the peer may keep in its table: the default of the protocol, which this server does not change. */
+/** The size limit of the dynamic table. It is the protocol's default, which this server never changes. */
 const TABLE_BYTES_MAX = 4_096;
-/** Bits of an integer that may follow its first byte: more than any length or index here needs. */
+/** Maximum bits of an integer after its first byte. This is more than any valid length or index needs. */
 const INTEGER_BITS_MAX = 28;
 
-/** How the first byte of a field says what follows (section 6). */
+/** The bit patterns in a field's first byte that select its representation (RFC 7541, section 6). */
 const INDEXED = 0x80;
 const LITERAL_KEPT = 0x40;
 const TABLE_SIZE = 0x20;
@@ -24,7 +24,7 @@ const fail = (why: string): never => {
 
 export class HeaderDecoder {
   readonly #limits: HeaderLimits;
-  /** The fields that the peer refers to, the newest last. Those before `#oldest` were dropped. */
+  /** The dynamic table, with the newest field last. Entries before `#oldest` have been evicted. */
   #table: (Field | undefined)[] = [];
   #oldest = 0;
   #tableBytes = 0;
@@ -38,8 +38,8 @@ export class HeaderDecoder {
   }
 
   /**
-   * Reads a block. Each one must be read, in order, whatever becomes of its request: it changes the table for those after it. Throws a
-   * ConnectionError, after which the connection must end.
+   * Decodes a header block. Every block must be decoded, in order, even if its request is refused, because it changes
+   * the dynamic table. Throws a ConnectionError, after which the connection must be closed.
    */
   decode(block: Buffer, from: number, to: number): RequestHeaders {
     this.#block = block;
@@ -54,7 +54,7 @@ export class HeaderDecoder {
       else if (headers.isEmpty) this.#resize(this.#integer(0x1f));
       else fail('changes the size of the table after its first field');
     }
-    // It is a view of everything that came with it.
+    // Drop the reference, because the block is a view of the whole read buffer.
     this.#block = NOTHING;
     return headers;
   }
@@ -65,7 +65,7 @@ export class HeaderDecoder {
     return this.#table[at] ?? fail(`has index ${index}, which the table does not have`);
   }
 
-  /** `mask`: the bits of the first byte that belong to the index of the name. */
+  /** Decodes a literal field. `mask` selects the bits of the first byte that hold the index of the name. */
   #literal(mask: number): Field {
     const index = this.#integer(mask);
     if (index === 0) return new Field(this.#text(), this.#text());
@@ -73,7 +73,7 @@ export class HeaderDecoder {
     return new Field(name, this.#text(), nameKind);
   }
 
-  /** An integer (section 5.1). `mask`: the bits of its first byte. */
+  /** Decodes an integer (RFC 7541, section 5.1). `mask` selects its bits in the first byte. */
   #integer(mask: number): number {
     let value = (this.#block[this.#at++] as number) & mask;
     if (value < mask) return value;

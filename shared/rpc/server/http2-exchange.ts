@@ -1,12 +1,12 @@
-/** A request by HTTP/2 that is no gRPC, as curl and proxies send it. */
+/** A plain (non-gRPC) HTTP/2 request, as curl and proxies send it. */
 import { Exchange } from '../exchange.ts';
 import type { Handler, PageHeaders, Resources } from '../exchange.ts';
 import type { Call, CallListener } from './call.ts';
 import { STATUS } from './response-headers.ts';
 
-/** The answer of a port without pages. */
+/** The handler for plain HTTP requests at a port that serves only gRPC. */
 export const onlyGrpc: Handler = async (exchange) => {
-  // Until its end, the request is checked against the protocol like any call.
+  // Read the body before responding, so that the whole request gets the usual protocol checks.
   await exchange.body(exchange.peer, 1024).catch(() => undefined);
   return {
     code: exchange.method === 'POST' ? 415 : 405,
@@ -14,7 +14,7 @@ export const onlyGrpc: Handler = async (exchange) => {
   };
 };
 
-/** Each piece of the body comes as a message of the call. */
+/** Adapts a `Call` to `Exchange`. Each chunk of the request body arrives as one message of the call. */
 export class Http2Exchange extends Exchange implements CallListener {
   onMessage: (chunk: Buffer) => void = () => undefined;
   onEnd: () => void = () => undefined;
@@ -25,7 +25,7 @@ export class Http2Exchange extends Exchange implements CallListener {
     super({ method: headers.method, target: headers.path, peer, identity }, resources);
     this.#call = call;
     call.onCancelled = call.onEnded = () => this.close();
-    // Until the body is admitted.
+    // The call stays paused until `body` has got a memory permit and calls `read`.
     call.pause();
   }
 

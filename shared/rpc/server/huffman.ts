@@ -3,10 +3,13 @@ import { HUFFMAN_BITS } from './tables.ts';
 
 const END_OF_STRING = 256;
 const FAULT = -1;
-/** A string has at most so many bits of padding, all of them ones. */
+/** A string ends with at most this many padding bits, all of which are ones. */
 const PADDING_BITS_MAX = 7;
 
-/** A node of the code's tree has, for each bit, another node, or a byte that is complete (`-1 - byte`). */
+/**
+ * The tree of the Huffman code. Each node has two children: the index of another node, or a leaf that is stored as `-1
+ * - byte`.
+ */
 type Tree = [zero: number, one: number][];
 
 function makeTree(): Tree {
@@ -15,7 +18,7 @@ function makeTree(): Tree {
   let code = 0;
   let length = 0;
   for (const { bits, byte } of order) {
-    // Codes have up to 30 bits, so they are numbers without a sign here.
+    // Codes have at most 30 bits, so this shift never reaches the sign bit.
     code <<= bits - length;
     length = bits;
     let node = 0;
@@ -31,9 +34,12 @@ function makeTree(): Tree {
   return tree;
 }
 
-/** For each node and the next four bits: the node after them, and in the bits above the byte that they completed, plus one. */
+/**
+ * The transition table, indexed by `node * 16 + nibble`. The low 8 bits of an entry are the next node. The higher bits
+ * are the decoded byte plus one, or 0 if no byte was completed.
+ */
 const STEPS = new Int32Array(256 * 16);
-/** The nodes where a string may end. */
+/** Has a 1 for each node at which a string may end, that is, after valid padding. */
 const MAY_END = new Uint8Array(256);
 
 function makeSteps(): void {
@@ -58,11 +64,11 @@ function makeSteps(): void {
 }
 makeSteps();
 
-/** The shortest code has five bits. */
+/** The largest ratio of decoded to encoded size, since the shortest code has five bits. */
 const GROWTH = 8 / 5;
 let decoded = Buffer.allocUnsafeSlow(4_096);
 
-/** The string in `bytes`, each byte a character. Undefined if it is no valid code. */
+/** Decodes the range [from, to) of `bytes` as a Latin-1 string. Returns undefined if the code is invalid. */
 export function decodeHuffman(bytes: Buffer, from: number, to: number): string | undefined {
   const most = Math.ceil((to - from) * GROWTH);
   if (most > decoded.length) decoded = Buffer.allocUnsafeSlow(most);

@@ -1,15 +1,18 @@
-/** When the socket of a connection is read: not while what came before waits for the scheduler, and not while the client takes no answers. */
+/**
+ * Controls when a connection's socket is read. Reading pauses while earlier data waits for the scheduler, and while the
+ * client is not reading its responses.
+ */
 import type { Socket } from 'node:net';
 import { readInto } from './socket.ts';
 
 export interface InputPorts {
-  /** Calls back now, or in a later tick. `isShort`: only a few bytes wait. */
+  /** Runs `step` now or in a later tick. `isShort` is true if only a few bytes are waiting. */
   readonly schedule: (step: () => void, isShort: boolean) => void;
-  /** Handles what is left from before, and then `chunk`, for a short time. Returns whether it is done. */
+  /** Processes leftover data and then `chunk`, for a limited time. Returns true if all data was processed. */
   readonly read: (chunk: Buffer) => boolean;
-  /** Whether too much waits for the caller. */
+  /** Whether too much response data is waiting for the client to read it. */
   readonly isClogged: () => boolean;
-  /** The caller sends no more, and everything that it sent is handled. */
+  /** Called when the client has closed its side and all its data has been processed. */
   readonly onEnd: () => void;
 }
 
@@ -20,7 +23,7 @@ export class Input {
   readonly #socket: Socket;
   readonly #ports: InputPorts;
   #chunk: Buffer = NOTHING;
-  /** `waiting`: something that came waits for the scheduler. */
+  /** `waiting` means that received data is waiting for the scheduler. */
   #state: 'idle' | 'reading' | 'waiting' = 'idle';
 
   constructor(socket: Socket, ports: InputPorts) {
@@ -36,7 +39,7 @@ export class Input {
     return this.#state === 'waiting';
   }
 
-  /** Pauses the socket, or lets it go on. */
+  /** Pauses or resumes the socket, according to the current state. */
   steer(): void {
     if (this.#state === 'reading') return;
     if (this.#state === 'waiting' || this.#ports.isClogged()) this.#socket.pause();
@@ -44,7 +47,7 @@ export class Input {
   }
 
   readonly #onBytes = (bytes: Buffer): void => {
-    // Node may read on although the socket is paused.
+    // Node may deliver more data even after the socket was paused.
     if (this.#state === 'waiting') this.#chunk = Buffer.concat([this.#chunk, bytes]);
     else {
       this.#chunk = bytes;
@@ -52,7 +55,7 @@ export class Input {
       this.#ports.schedule(this.#step, bytes.length <= SHORT_BYTES);
       if (this.#chunk === bytes) this.#chunk = Buffer.from(bytes);
     }
-    // The step may have run meanwhile.
+    // Check the state again, because `schedule` may have run the step synchronously.
     if (this.#isWaiting) this.#socket.pause();
   };
 
@@ -62,13 +65,13 @@ export class Input {
     this.#state = 'reading';
     const isDone = this.#ports.read(chunk);
     this.#state = isDone ? 'idle' : 'waiting';
-    // Node also tells of the end while the socket is paused.
+    // Node may emit `end` while data is still waiting. That event was ignored, so report it now.
     if (isDone && this.#socket.readableEnded) this.#ports.onEnd();
     if (isDone) this.steer();
     else this.#ports.schedule(this.#step, false);
   };
 
-  /** Whether the caller sends no more, and nothing that it sent waits for the scheduler. */
+  /** Whether the client has closed its side and all its data has been processed. */
   get hasEnded(): boolean {
     return this.#state === 'idle' && this.#socket.readableEnded;
   }

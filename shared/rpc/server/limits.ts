@@ -2,32 +2,41 @@ import { LIMITS } from '../../base/limits.ts';
 import { DEFAULT_TIMING } from '../../base/timing.ts';
 import type { Timing } from '../../base/timing.ts';
 
-/** The limits of a server beside the memory budget. Times are milliseconds. */
+/** The limits of a server, apart from the memory budget. Times are in milliseconds. */
 export interface ServerLimits {
-  /** More connections are closed at once. */
+  /** Connections beyond this number are closed immediately. */
   readonly connectionsMax: number;
   readonly callsPerConnectionMax: number;
-  /** Header fields of one request, and their bytes. */
+  /** Maximum number of header fields in one request, and their maximum total size. */
   readonly headersMax: number;
   readonly headerBytesMax: number;
   readonly messageBytesMax: number;
-  /** What a client may send on a call before its message is admitted. */
+  /** The initial receive window of a call: how much a client may send before its message is admitted. */
   readonly callWindowBytes: number;
-  /** The same on a stream, which would be slow over a long distance with so little. */
+  /**
+   * The receive window of a streaming call. It is larger, because a small window makes a stream slow over a long
+   * distance.
+   */
   readonly streamWindowBytes: number;
-  /** What may be on its way on a connection. It holds no call back: what arrives is given back at once. */
+  /** The receive window of a connection. It never blocks a call, because it is replenished as data arrives. */
   readonly connectionWindowBytes: number;
-  /** With so much waiting in its socket, a connection is neither written nor read. */
+  /** With this many unsent bytes in its socket, a connection is neither written to nor read from. */
   readonly queueBytesMax: number;
-  /** Until a connection must have sent its first request, and until a request must be complete. */
+  /**
+   * The time within which a new connection must send its first request, and the time within which a request must be
+   * complete.
+   */
   readonly firstRequestMsMax: number;
   readonly requestMsMax: number;
-  /** A client that takes nothing of what waits for it for so long is evicted. */
+  /** A client that reads none of its pending data for this long is evicted. */
   readonly stallMsMax: number;
-  /** Silence after which the client is pinged, and how long its answer may take, which comes after everything sent before. */
+  /**
+   * The silence after which a client is pinged, and the timeout for its reply. The timeout is generous, because the
+   * ping is queued behind all earlier data.
+   */
   readonly keepaliveMs: number;
   readonly keepaliveAnswerMsMax: number;
-  /** After so long, a connection without calls, and one of any kind, takes no more calls. */
+  /** A connection is shut down gracefully after `idleMsMax` without calls, or when it is `ageMsMax` old. */
   readonly idleMsMax: number;
   readonly ageMsMax: number;
 }
@@ -55,7 +64,10 @@ export function serverLimitsOf({ stallMs, idleMs }: Timing): ServerLimits {
 
 export const SERVER_LIMITS = serverLimitsOf(DEFAULT_TIMING);
 
-/** Why a connection or a call was refused, as messages and metrics call it. The first three are settings. */
+/**
+ * The reasons for refusing a connection or call, as they appear in logs and metrics. The first three are names of
+ * settings.
+ */
 export const REFUSALS = [
   'memory',
   'connections.max',

@@ -1,7 +1,9 @@
 /**
- * Puts messages together from the data of one call. Frames and messages do not align, and even a prefix may come in pieces.
+ * Reassembles gRPC messages from the DATA frames of one call. Frames and messages do not align, and even a length
+ * prefix may be split.
  *
- * Data is read where it came, so a message that is taken at once is copied once. What is left over is copied by `keep`.
+ * Data is parsed in the caller's buffer, so a message that is taken immediately is copied only once. `retain` copies
+ * whatever is left over.
  */
 import { PREFIX_BYTES } from './output.ts';
 import { STATUS } from './response-headers.ts';
@@ -10,26 +12,26 @@ import type { CallStatus } from './response-headers.ts';
 const NOTHING = Buffer.alloc(0);
 
 export class MessageReader {
-  /** Of the message whose length is known, or that was taken last. */
+  /** Whether the most recently read prefix had the compressed flag. */
   isCompressed = false;
-  /** What is still to come of the message that `take` has asked for. */
+  /** The bytes that are still missing from the message that `take` is assembling. */
   missingBytes = 0;
   readonly #bytesMax: number;
-  /** Bytes [at, end) of it have come, and are no part of `#message`. */
+  /** The range [#at, #end) of this buffer holds received bytes that are not yet part of `#message`. */
   #data: Buffer = NOTHING;
   #at = 0;
   #end = 0;
   #isLent = false;
-  /** Of the next message, once its prefix is here. */
+  /** The length of the next message, once its prefix has been read. */
   #length: number | undefined;
-  /** That message, if `take` has asked for it before it was whole. */
+  /** The partly filled buffer of the next message, if `take` was called before it was complete. */
   #message: Buffer | undefined;
 
   constructor(bytesMax: number) {
     this.#bytesMax = bytesMax;
   }
 
-  /** Bytes that nobody has asked for yet. */
+  /** The number of received bytes that are not yet part of a message. */
   get bytes(): number {
     return this.#end - this.#at;
   }
@@ -38,29 +40,32 @@ export class MessageReader {
     return this.#at === this.#end && this.#length === undefined;
   }
 
-  /** Bytes [from, to) of `data` have come. They must stay as they are until `keep`. */
+  /** Adds the range [from, to) of `data`. The caller must not change these bytes until it has called `retain`. */
   push(data: Buffer, from: number, to: number): void {
     const start = this.#message === undefined ? from : from + this.#fill(this.#message, data, from, to);
     if (this.#at === this.#end) return this.#use(data, start, to, true);
-    // With room for more, so that data that comes byte by byte is not copied for each.
+    // Grow with spare room, so that data that arrives byte by byte is not copied again for each byte.
     if (this.#isLent || this.#end + to - start > this.#data.length) this.#move(to - start + (this.bytes >> 2));
     this.#end += data.copy(this.#data, this.#end, start, to);
   }
 
-  /** Copies what was pushed and not taken. */
+  /** Copies the unconsumed bytes, so that the caller can reuse the buffer that it passed to `push`. */
   keep(): void {
     if (this.#at === this.#end) this.#use(NOTHING, 0, 0, false);
     else if (this.#isLent) this.#move(0);
   }
 
-  /** Drops what waits here, for a call that is over. */
+  /** Drops all buffered data, for a call that has ended. */
   clear(): void {
     this.#use(NOTHING, 0, 0, false);
     this.#message = undefined;
     this.missingBytes = 0;
   }
 
-  /** Of the next message; undefined until its prefix is here. A status ends the call. */
+  /**
+   * Returns the length of the next message, or undefined if its prefix is incomplete. If the message is too large,
+   * returns the status with which to fail the call.
+   */
   nextLength(): number | CallStatus | undefined {
     if (this.#length !== undefined || this.#end - this.#at < PREFIX_BYTES) return this.#length;
     this.isCompressed = this.#data[this.#at] !== 0;
@@ -73,7 +78,7 @@ export class MessageReader {
     };
   }
 
-  /** That message; undefined until it is whole. From the first call on, it takes all its memory. */
+  /** Returns the next message, or undefined if it is incomplete. The first call allocates the message's full size. */
   take(): Buffer | undefined {
     if (this.#length === undefined) return undefined;
     if (this.#message === undefined) {
@@ -86,7 +91,7 @@ export class MessageReader {
     return message;
   }
 
-  /** Returns how many bytes the message took. */
+  /** Copies data into the incomplete message, and returns the number of bytes copied. */
   #fill(message: Buffer, data: Buffer, from: number, to: number): number {
     const bytes = data.copy(message, message.length - this.missingBytes, from, to);
     this.missingBytes -= bytes;
@@ -106,7 +111,10 @@ export class MessageReader {
   }
 }
 
-/** Memory of its own is slow to get for a small message. It keeps its whole slab alive, so that is no more than a call counts for. */
+/**
+ * Small messages are cut from a shared slab, because separate allocations are slow. One message keeps its whole slab in
+ * memory, so a slab is no larger than the overhead charged for a call (`CALL_BYTES`).
+ */
 const SLAB_BYTES = 4_096;
 let slab = NOTHING;
 let slabAt = 0;

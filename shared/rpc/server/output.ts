@@ -1,4 +1,6 @@
-/** What leaves on one connection: frames gather in a buffer, and all of one tick leave with one write. */
+/**
+ * The output of one connection. Frames are collected in a buffer, and all frames of one tick are sent with one write.
+ */
 import type { Socket } from 'node:net';
 import { FLAG, FRAME, HEAD_BYTES, PAYLOAD_BYTES_MAX, requireLength, WINDOW_BYTES } from './frames.ts';
 import type { ErrorCode } from './frames.ts';
@@ -6,34 +8,37 @@ import type { ServerLimits } from './limits.ts';
 import type { Permit } from '../../base/budget.ts';
 
 const BUFFER_BYTES = 64 * 1024;
-/** The first buffer of a tick. One event may go to thousands of connections, each of which then holds one. */
+/**
+ * The size of the first buffer of a tick. It is small because one event may go to thousands of connections, each of
+ * which then holds a buffer.
+ */
 const SMALL_BYTES = 1024;
-/** Buffers that can be used again, and how many of them are kept. */
+/** Pools of reusable buffers. `most` is the maximum number of free buffers that a pool keeps. */
 const LARGE = { bytes: BUFFER_BYTES, most: 192, free: [] as Buffer[] };
 const SMALL = { bytes: SMALL_BYTES, most: 4_096, free: [] as Buffer[] };
 
 const NOTHING = Buffer.alloc(0);
 
-/** Bytes before a message: whether it is compressed, and its length. */
+/** The size of a gRPC message's prefix: one byte for the compressed flag, and four for the length. */
 export const PREFIX_BYTES = 5;
 
 export interface OutputPorts {
   readonly limits: Pick<ServerLimits, 'queueBytesMax'>;
-  /** Counts bytes that wait in the socket. Default: only `limits` bounds them. */
+  /** Charges the socket's unsent bytes to a memory budget. Default: only `limits` bounds them. */
   readonly hold?: (bytes: number) => Permit;
   readonly isMemoryFull?: () => boolean;
-  /** Nothing waits in the socket any more. */
+  /** Called when the socket's write queue has drained. */
   readonly onEmpty: () => void;
 }
 
 export class Output {
   readonly #socket: Socket;
-  /** TLS never finishes a write at once. */
+  /** True without TLS. Only then can a write complete synchronously. */
   readonly #isPlain: boolean;
   readonly #ports: OutputPorts;
   #buffer: Buffer | undefined;
   #at = 0;
-  /** For what waits in the socket. */
+  /** The memory permit for the socket's unsent bytes. */
   #permit: Permit | undefined;
 
   constructor(socket: Socket, isPlain: boolean, ports: OutputPorts) {
@@ -45,21 +50,21 @@ export class Output {
     });
   }
 
-  /** Whether the peer must take something before it gets more. While memory is short, a socket holds only one write. */
+  /** Whether writers must wait for the peer to read. While memory is short, a single pending write counts as full. */
   get isFull(): boolean {
     const { writableLength } = this.#socket;
     if (writableLength + this.#at > this.#ports.limits.queueBytesMax) return true;
     return writableLength > 0 && this.#ports.isMemoryFull?.() === true;
   }
 
-  /** A frame with a few bytes of payload. */
+  /** Appends a frame with the given payload. */
   frame(type: number, flags: number, stream: number, payload: readonly number[] | Buffer): void {
     const buffer = this.#begin(payload.length, type, flags, stream);
     buffer.set(payload, this.#at);
     this.#at += payload.length;
   }
 
-  /** A header block, in as many frames as it needs. */
+  /** Appends a header block, split into CONTINUATION frames if necessary. */
   headers(flags: number, stream: number, block: Buffer): void {
     if (block.length <= PAYLOAD_BYTES_MAX) return this.frame(FRAME.headers, flags | FLAG.endHeaders, stream, block);
     this.frame(FRAME.headers, flags, stream, block.subarray(0, PAYLOAD_BYTES_MAX));
@@ -69,13 +74,16 @@ export class Output {
     }
   }
 
-  /** A frame of 32-bit numbers. */
+  /** Appends a frame whose payload consists of 32-bit numbers. */
   numbers(type: number, flags: number, stream: number, ...numbers: readonly number[]): void {
     this.#begin(4 * numbers.length, type, flags, stream);
     for (const each of numbers) this.#uint32(each);
   }
 
-  /** The first frames of a connection: the settings, and what the peer may send on it. */
+  /**
+   * Appends a connection's first frames: SETTINGS, and a WINDOW_UPDATE that raises the connection's window to
+   * `windowBytes`.
+   */
   greet(windowBytes: number, settings: readonly (readonly [key: number, value: number])[]): void {
     const buffer = this.#begin(6 * settings.length, FRAME.settings, 0, 0);
     for (const [key, value] of settings) {
@@ -90,7 +98,7 @@ export class Output {
     this.frame(FRAME.ping, 0, 0, new Array<number>(8).fill(byte));
   }
 
-  /** For each ping that comes, answers included. */
+  /** Handles a received PING frame: acknowledges it, unless it is itself an acknowledgement. */
   answerPing(flags: number, payload: Buffer): void {
     requireLength(payload.length === 8);
     if ((flags & FLAG.ack) === 0) this.frame(FRAME.ping, FLAG.ack, 0, payload);
@@ -100,7 +108,7 @@ export class Output {
     this.numbers(FRAME.reset, 0, stream, code);
   }
 
-  /** A whole message in one frame. */
+  /** Appends a whole gRPC message, with its prefix, as one DATA frame. */
   message(stream: number, message: Buffer): void {
     const buffer = this.#begin(PREFIX_BYTES + message.length, FRAME.data, 0, stream);
     buffer[this.#at++] = 0;
@@ -109,19 +117,22 @@ export class Output {
     this.#at += message.length;
   }
 
-  /** A part of what `framed` made. */
+  /** Appends the range [from, to) of `bytes` as a DATA frame, without adding a prefix. */
   part(stream: number, bytes: Buffer, from: number, to: number): void {
     const buffer = this.#begin(to - from, FRAME.data, 0, stream);
     bytes.copy(buffer, this.#at, from, to);
     this.#at += to - from;
   }
 
-  /** Gives everything to the socket, unless an earlier write still waits: each write keeps a whole buffer, however little is in it. */
+  /**
+   * Writes the buffered frames, unless an earlier write is still pending. Each pending write holds a whole buffer,
+   * however little is in it.
+   */
   flush(): void {
     if (this.#socket.writableLength === 0) this.flushAll();
   }
 
-  /** Gives everything to the socket. */
+  /** Writes the buffered frames, even if an earlier write is still pending. */
   flushAll(): void {
     const buffer = this.#buffer;
     if (buffer === undefined || this.#at === 0) return;
@@ -130,7 +141,8 @@ export class Output {
     const isAwaited = !this.#isPlain || this.isFull;
     this.#at = 0;
     this.#buffer = undefined;
-    // A plain socket mostly takes all at once. A callback would then cost a further pass through Node's queues.
+    // A socket without TLS usually completes the write synchronously. Omit the callback then, because it would cost
+    // another pass through Node's queues.
     if (!isAwaited) socket.write(bytes);
     if (!isAwaited && socket.writableLength === 0) return giveBack(buffer);
     socket.write(isAwaited ? bytes : NOTHING, () => {
@@ -187,12 +199,15 @@ export class Output {
 
 const RESOLVED = Promise.resolve();
 
-/** Calls back in a microtask. `queueMicrotask` would make an asynchronous resource for each. */
+/** Runs `callback` in a microtask. This is cheaper than `queueMicrotask`, which creates an async resource each time. */
 export function soon(callback: () => void): void {
   void RESOLVED.then(callback);
 }
 
-/** A message with its prefix, in memory of its own: it may wait for long, and would keep a whole pool of Node alive. */
+/**
+ * Returns a copy of a message with its gRPC prefix. The copy is not from Node's buffer pool, because it may be queued
+ * for long and would keep the whole pool in memory.
+ */
 export function framed(message: Buffer, form: 'plain' | 'compressed' = 'plain'): Buffer {
   const out = Buffer.allocUnsafeSlow(PREFIX_BYTES + message.length);
   out[0] = form === 'plain' ? 0 : 1;

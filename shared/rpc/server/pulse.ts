@@ -1,4 +1,4 @@
-/** Whether the other end of a connection still reads and answers. */
+/** Detects whether the peer of a connection has stopped reading or responding. */
 import type { Socket } from 'node:net';
 import type { Timing } from '../../base/timing.ts';
 import type { ServerLimits } from './limits.ts';
@@ -6,18 +6,30 @@ import type { Output } from './output.ts';
 import { reset } from './socket.ts';
 import { unwrittenBytes } from './tls-writes.ts';
 
-/** If no more was ever sent, what the system may keep of it does not matter. */
+/**
+ * A connection that has sent at most this much is closed normally instead of reset, because the kernel can be holding
+ * only little of its data.
+ */
 const LITTLE_BYTES = 64 * 1024;
 
-/** How long a reset may take to come back. Callers that are further away are found at a later look. Milliseconds. */
+/**
+ * The delay between the two pings of `probe`, in milliseconds, to let a TCP reset come back. A more distant dead peer
+ * is detected at a later tick.
+ */
 const PROBE_MS = 20;
 
-/** Bytes of a write that the system has not taken yet. Node itself looks at it to see whether a long write moves. */
+/**
+ * Node's undocumented count of the bytes of a write that the kernel has not accepted yet. Node itself uses it to see
+ * whether a long write is progressing.
+ */
 interface Handled {
   readonly _handle?: { readonly writeQueueSize?: number } | null;
 }
 
-/** How long a reader may take nothing. While others wait for the memory, from one look to the next is too long. */
+/**
+ * Returns how long a client may read nothing before it is evicted. While memory is exhausted, a stall from one tick to
+ * the next is enough.
+ */
 export function patienceMs(usualMs: number, isMemoryFull: boolean, { tickMs }: Timing): number {
   return isMemoryFull ? tickMs / 2 : usualMs;
 }
@@ -29,9 +41,11 @@ export class Pulse {
   readonly #limits: Keepalive;
   #bytesRead = 0;
   #heardAt: number;
-  /** When it was asked whether it is there; undefined once anything came. */
+  /** When the unanswered keepalive ping was sent. Cleared as soon as any data arrives. */
   #askedAt: number | undefined;
-  /** What the caller took until the last look: whole writes, and what was left of the one in progress. */
+  /**
+   * The write progress at the last check: the bytes of completed writes, and the bytes left of the write in progress.
+   */
   #taken = 0;
   #left = 0;
   #hadWaiting = false;
@@ -44,9 +58,12 @@ export class Pulse {
     this.#takenAt = now;
   }
 
-  /** Call it at each tick. `ask`: send it a ping. `stalled`: it takes nothing of what waits for it. */
+  /**
+   * Call this at every tick. Returns `ask` if the peer should be pinged, `gone` if a ping went unanswered, and
+   * `stalled` if the peer has read nothing for `stallMs`.
+   */
   look(now: number, stallMs: number): 'ask' | 'gone' | 'stalled' | undefined {
-    // What was not there at the last look may have come a moment ago.
+    // Data that was not pending at the last check may have been written only a moment ago, so restart the stall timer.
     const isNew = !this.#hadWaiting;
     const hasMoved = this.#hasMoved();
     if (isNew || hasMoved || this.#socket.writableLength === 0) this.#takenAt = now;
@@ -54,8 +71,9 @@ export class Pulse {
   }
 
   /**
-   * A caller that has ended its side may still wait for answers, or its process may be gone. Only writes tell: a closed socket answers the
-   * first with a reset, and the next one fails. Otherwise a dead caller would stay in the line for a lock.
+   * Checks whether a client that has closed its side is still waiting for responses or has exited. Only writing tells:
+   * a closed socket answers the first write with a reset, and the second write then fails. Without this, a dead client
+   * would stay in the queue for a lock.
    */
   probe(output: Output): void {
     const ping = (): void => {
@@ -67,15 +85,15 @@ export class Pulse {
     setTimeout(ping, PROBE_MS).unref();
   }
 
-  /** Ends the connection of a caller that does not read or answer. */
+  /** Closes the connection of a peer that does not read or respond. */
   cutOff(): void {
     if (this.#socket.bytesWritten > LITTLE_BYTES) reset(this.#socket);
     else this.#socket.destroy();
   }
 
   /**
-   * Whether some of what waited left: the caller made room for it. What does not have to wait says nothing, because the system takes it for
-   * a dead caller, too. One write can be a megabyte, so its parts count.
+   * Whether the peer has read some pending data since the last check. Writes that complete immediately prove nothing,
+   * because the kernel accepts them even for a dead peer. Partial progress counts, because one write can be a megabyte.
    */
   #hasMoved(): boolean {
     const { writableLength, bytesWritten } = this.#socket;
@@ -88,10 +106,13 @@ export class Pulse {
     return hasMoved;
   }
 
-  /** `hasMoved`: it takes what it is sent. The answer to a ping comes only after that. */
+  /**
+   * Runs the keepalive logic. A peer that is reading (`hasMoved`) counts as alive, because a ping would be queued
+   * behind that data.
+   */
   #hears(now: number, hasMoved: boolean): 'ask' | 'gone' | undefined {
     const { bytesRead } = this.#socket;
-    // A caller that does not read its answers is not read either, so nothing can come.
+    // A paused socket counts as alive too, because no reply can arrive while we are not reading.
     if (hasMoved || bytesRead !== this.#bytesRead || this.#socket.isPaused()) {
       this.#bytesRead = bytesRead;
       this.#heardAt = now;

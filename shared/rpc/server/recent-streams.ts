@@ -1,7 +1,10 @@
-/** The streams that were added last. They lie outside the heap: in a Set, those of 5,000 connections would take 400 MB of it. */
+/**
+ * A set of the most recently added stream ids. It uses a typed array outside the heap, because Sets for 5,000
+ * connections would take 400 MB of heap.
+ */
 export class RecentStreams {
   readonly #max: number;
-  /** A ring, made when it is first needed. No stream has the number 0. */
+  /** A ring buffer, allocated on first use. 0 marks an empty entry, since no stream has that id. */
   #streams: Uint32Array | undefined;
   #next = 0;
 
@@ -9,7 +12,7 @@ export class RecentStreams {
     this.#max = max;
   }
 
-  /** Forgets the stream that was added `max` streams ago. */
+  /** Adds a stream id, overwriting the one that was added `max` additions ago. */
   add(stream: number): void {
     this.#streams ??= new Uint32Array(this.#max);
     this.#streams[this.#next] = stream;

@@ -1,4 +1,7 @@
-/** The calls of one connection, as far as its caller sends: from header blocks and data to whole requests, within the windows. */
+/**
+ * The receiving half of a connection's calls: turns header blocks and DATA frames into complete requests, with flow
+ * control and admission.
+ */
 import { BusyMap } from '../../base/busy-map.ts';
 import type { Permit } from '../../base/budget.ts';
 import { clientOf } from '../../base/tenant-queue.ts';
@@ -20,24 +23,27 @@ import { STATUS } from './response-headers.ts';
 import type { CallStatus, Fields } from './response-headers.ts';
 import type { Sending } from './sending.ts';
 
-/** What the connections of a server share. */
+/** The state and callbacks that a server shares with all its connections. */
 export interface RequestHub {
   readonly limits: ServerLimits;
   readonly routes: ReadonlyMap<string, Route>;
-  /** Takes what is no gRPC. */
+  /** Opens a plain (non-gRPC) HTTP/2 request. */
   readonly openHttp: (call: Call) => CallListener;
   readonly admission: Admission;
-  /** The tenant for which its connections wait, for memory and for the thread. */
+  /** The tenant under whose name this server's connections queue for memory and for the scheduler. */
   readonly tenant?: string | undefined;
-  /** The trailers of a status that the transport makes. `isHandled` is true if a handler has seen the call. */
+  /**
+   * Returns the trailers for a status that the server itself creates. `isHandled` is true if a handler has seen the
+   * call.
+   */
   readonly errorFields: (code: number, isHandled: boolean) => Fields;
-  /** The status of a request for which there is no memory. */
+  /** The status for a request that is refused for lack of memory. */
   readonly overloaded: CallStatus;
-  /** Something was refused. `peer` and `why`: its connection ends for that. */
+  /** Reports a refused call or connection. `peer` and `why` are given if the connection is being closed. */
   readonly refused: (refusal: Refusal, peer?: string, why?: string) => void;
-  /** Whether the first call of a connection shows that a member has made it. */
+  /** Decides from the headers of a connection's first call whether the peer is a member. */
   readonly isMember: (headers: RequestHeaders) => boolean;
-  /** Has `expire` called soon after this moment of `performance.now()`. */
+  /** Schedules a call of `Connection.expire` shortly after the time `at`, in milliseconds of `performance.now()`. */
   readonly expireAt: (at: number) => void;
 }
 
@@ -46,47 +52,59 @@ export interface RequestPorts {
   readonly hub: RequestHub;
   readonly output: Output;
   readonly sending: Sending<Call>;
-  /** Calls `deliver` soon, from the scheduler. */
+  /** Schedules a call of `deliver` on the scheduler. */
   readonly deliverLater: (call: Call) => void;
-  /** A call is over. */
+  /** Called whenever a call has been removed. */
   readonly onGone: () => void;
 }
 
-/** What a request costs beyond its bytes, on its whole way through the process; and a message of a stream. */
+/**
+ * The memory that is charged in addition to a message's bytes: for a single request on its whole way through the
+ * process, and for one message of a stream.
+ */
 export const CALL_BYTES = 4 * 1024;
 const MESSAGE_BYTES = 256;
-/** Such messages of a stream, as the renewals of leases, never wait behind others. While memory is short, so many are in work at a time. */
+/**
+ * Stream messages of at most `bytes`, such as lease renewals, never queue for memory behind others. While memory is
+ * short, a stream may have `inWork` messages in progress.
+ */
 const SMALL_MESSAGES = { bytes: 32, inWork: 128 };
-/** A member's stream gets this part of the share for members as its window. */
+/** The receive window of a member's stream, as a fraction of the memory share for members. */
 const MEMBER_WINDOW_PART = 1 / 12;
-/** Characters of a caller's text that a refusal repeats: a field from the table costs the caller one byte, however long it is. */
+/**
+ * Maximum characters of a client's header value that an error message quotes. Without a limit, a one-byte HPACK index
+ * could trigger a long response.
+ */
 const QUOTED_MAX = 128;
 
 const AUTHORITY_MAX = 300;
 
 const GRPC = /^application\/grpc($|[+;])/;
-/** Of a call that is refused at once. */
+/** The placeholder route of a call to an unknown method, which is refused immediately. */
 const NO_ROUTE: Route = { kind: 'single', handle: () => undefined };
 
 export class Requests {
   readonly calls = new BusyMap<Call>();
-  /** The greatest stream that the caller has used. */
+  /** The highest stream id that the client has used. */
   lastStream = 0;
-  /** Milliseconds of `performance.now()` when the last bytes came. */
+  /** When data was last received, in milliseconds of `performance.now()`. */
   now = 0;
-  /** False once no more calls are taken. */
+  /** False once the connection refuses new calls. */
   isTaking = true;
-  /** Known from the first call on. */
+  /** Whether the peer is a member. This is decided by the first call. */
   isMember = false;
-  /** Of the first call, unless it is too long to be a host and a port. */
+  /** The `:authority` of the first call. Empty if it is too long to be a host and port. */
   authority = '';
   readonly #ports: RequestPorts;
   readonly #hub: RequestHub;
   readonly #decoder: HeaderDecoder;
-  /** What the caller may send before it hears of more. */
+  /** The connection's receive window: how many more bytes the client may send. */
   #window: number;
   #owedBytes = 0;
-  /** Calls that ended here before their callers had sent everything: their frames may still come. */
+  /**
+   * Streams that the server ended before the client had finished sending. Their frames may still be in flight, and are
+   * ignored.
+   */
   readonly #early: RecentStreams;
   readonly #httpRoute: Route = {
     kind: 'stream',
@@ -106,7 +124,7 @@ export class Requests {
   }
 
   onHeaders(flags: number, stream: number, bytes: Buffer, from: number, to: number): void {
-    // Every block is read, whatever becomes of its call.
+    // Decode the block even if its call will be refused, because every block updates the HPACK table.
     const headers = this.#decoder.decode(bytes, from, to);
     const hasEnded = (flags & FLAG.endStream) !== 0;
     const known = this.calls.get(stream);
@@ -164,7 +182,7 @@ export class Requests {
 
   onData(flags: number, stream: number, bytes: Buffer, from: number, to: number): void {
     const length = to - from;
-    // Data of calls that have ended uses up the window of the connection, too.
+    // Data counts against the connection's window even if its call has ended.
     this.#owedBytes += length;
     this.#window -= length;
     if (this.#window < 0) throw new ConnectionError(CODE.flowControl, 'more data came than the window allows');
@@ -184,7 +202,7 @@ export class Requests {
     }
     if (hasEnded) call.hasEnded = true;
     if (call.isOpen && end > start) {
-      // What is no gRPC has no messages, so each piece of its body passes for one.
+      // A plain HTTP body has no gRPC prefixes, so add one to pass each chunk on as a message.
       if (call.isHttp) call.reader.push(prefixOf(end - start), 0, PREFIX_BYTES);
       call.reader.push(bytes, start, end);
     }
@@ -197,27 +215,33 @@ export class Requests {
     this.ignore(stream);
   }
 
-  /** Frames that still come for this call are dropped. */
+  /** Ignores frames that still arrive for this stream. */
   ignore(stream: number): void {
     this.#early.add(stream);
   }
 
-  /** A frame came for a call that is over. Only a caller that did not know that may send one. */
+  /**
+   * Handles a frame for a call that has ended. This is a protocol error, unless the server ended the call early and the
+   * client could not know yet.
+   */
   #afterEnd(stream: number, hasEnded: boolean): void {
     if (!this.#early.has(stream))
       throw new ConnectionError(CODE.streamClosed, 'a frame came for a call that had ended');
     if (hasEnded) this.#early.delete(stream);
   }
 
-  /** Ends a call for what its caller sent. If no handler has seen the call, its status also says that it had no effect. */
+  /**
+   * Fails a call because of an invalid request. If no handler has seen the call, the trailers say that it had no
+   * effect.
+   */
   #refuse(call: Call, status: CallStatus): void {
     const fields = [...(status.fields ?? []), ...this.#hub.errorFields(status.code, call.isHandled)];
     call.fail({ ...status, fields });
   }
 
-  /** Hands on the messages that are admitted and complete, and then the end. */
+  /** Delivers the call's admitted and complete messages to its handler, followed by the end of the request. */
   deliver(call: Call): void {
-    // A handler may resume its stream within a message.
+    // Guard against reentry, because a handler may call `resume` from `onMessage`.
     if (call.isDelivering) return;
     call.isDelivering = true;
     try {
@@ -230,7 +254,7 @@ export class Requests {
     else this.#openWindow(call);
   }
 
-  /** False if there is no further message now. */
+  /** Delivers one message. Returns false if none is admitted and complete. */
   #deliverNext(call: Call): boolean {
     const length = call.reader.nextLength();
     if (length === undefined) return false;
@@ -247,7 +271,7 @@ export class Requests {
     return true;
   }
 
-  /** The message that is admitted, once it is whole. */
+  /** Returns the admitted message, decompressed, or undefined if it is incomplete or invalid. */
   #take(call: Call): Buffer | undefined {
     const sent = call.reader.take();
     if (sent === undefined || !call.reader.isCompressed) return sent;
@@ -260,14 +284,17 @@ export class Requests {
     return message;
   }
 
-  /** A compressed message counts as all that it may become, until it is inflated. */
+  /**
+   * Returns the memory to reserve for a message. A compressed one is charged for its largest possible inflated size
+   * until it has been inflated.
+   */
   #bytesOf({ reader }: Call, length: number): number {
     return length + (reader.isCompressed ? inflatedBytesMax(length, this.#hub.limits.messageBytesMax) : 0);
   }
 
   #admit(call: Call, length: number): void {
     call.admission = 'admitted';
-    // A body is admitted as a whole, by its exchange.
+    // Members need no permits, and a plain HTTP body gets one permit for all of it in `Exchange.body`.
     if (this.isMember || call.isHttp) return;
     const { admission } = this.#hub;
     const isStream = call.route.kind === 'stream';
@@ -281,7 +308,8 @@ export class Requests {
       return;
     }
     const heldBytes = overhead + Math.min(length, call.reader.bytes + call.receiveWindow);
-    // A stream is never refused for a message: earlier ones have had their effects, and its window holds it back.
+    // A stream always waits instead of being refused: its earlier messages have taken effect, and its window limits how
+    // much it can send.
     const client = clientOf(this.#hub.tenant, call.peer);
     if (!isStream && !admission.mayWait(client, heldBytes)) return this.#refuseForMemory(call);
     call.admission = 'waiting';
@@ -297,13 +325,19 @@ export class Requests {
     this.#ports.deliverLater(call);
   }
 
-  /** The deadline says how patient the client is. Half of it leaves time for the work, or to hear that there was no effect. */
+  /**
+   * Returns how long a request may wait for a permit: until half of its timeout has passed, and at most `stallMs`. The
+   * other half leaves time to do the work, or to tell the client that the call had no effect.
+   */
   #waitsUntil(call: Call): number {
     if (call.admission !== 'waiting' || call.route.kind === 'stream') return Infinity;
     return call.began + Math.min(this.#hub.admission.timing.stallMs, call.headers.timeoutMs / 2);
   }
 
-  /** Refuses a request that has waited for a permit long enough. Otherwise returns when that will be. */
+  /**
+   * Refuses a request that has waited too long for a permit. Returns the time at which its wait expires, or Infinity if
+   * it is not waiting.
+   */
   limitWait(call: Call, now: number): number {
     const until = this.#waitsUntil(call);
     if (until > now) return until;
@@ -336,7 +370,7 @@ export class Requests {
     work.then(done, done);
   }
 
-  /** Lets the other side send the rest of the message that is admitted, and one window beyond it. */
+  /** Sends a WINDOW_UPDATE that lets the client send the rest of the admitted message plus one more window. */
   #openWindow(call: Call): void {
     const { missingBytes, bytes } = call.reader;
     const window = this.#windowOf(call);
@@ -371,7 +405,7 @@ export class Requests {
     call.request = undefined;
     call.isHandled = true;
     route.handle(request, call);
-    // The handler may have set one.
+    // The handler may have set or shortened the deadline.
     this.#hub.expireAt(call.deadline);
   }
 
@@ -379,7 +413,7 @@ export class Requests {
     this.calls.delete(call.stream);
     if (call.admission === 'waiting') call.giveUp?.();
     this.#ports.sending.delete(call);
-    // Its handler may keep the call for a while.
+    // Free the buffered data now, because the handler may hold on to the call for a while.
     call.reader.clear();
     this.#ports.onGone();
   }
@@ -389,7 +423,7 @@ export class Requests {
     this.forget(call);
   }
 
-  /** Lets the caller send as much again on the connection as came. */
+  /** Sends a WINDOW_UPDATE for the connection once half of its window is used. */
   giveBack(): void {
     if (this.#owedBytes <= this.#hub.limits.connectionWindowBytes / 2) return;
     this.#ports.output.numbers(FRAME.window, 0, 0, this.#owedBytes);
@@ -398,7 +432,7 @@ export class Requests {
   }
 }
 
-/** Why a call cannot be served. */
+/** Returns the status with which to refuse a call because of its headers, or undefined if it can be served. */
 function refusalOf(headers: RequestHeaders, route: Route | undefined): CallStatus | undefined {
   if (headers.fault !== undefined)
     return {

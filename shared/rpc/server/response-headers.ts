@@ -1,17 +1,20 @@
-/** Writes the header blocks of one connection's answers. Two fields are kept in the peer's table, so most answers need three bytes. */
+/**
+ * Encodes the header blocks that one connection sends. `content-type` and `grpc-status: 0` are put in the peer's HPACK
+ * table, so most responses need only three bytes of headers.
+ */
 
-/** Lower-case names, and values of printable ASCII characters. */
+/** Header fields. Names must be lower case, and values printable ASCII. */
 export type Fields = readonly (readonly [name: string, value: string])[];
 
 /** A status with which a call ends. */
 export interface CallStatus {
-  /** 0 is OK. */
+  /** The gRPC status code. 0 is OK. */
   readonly code: number;
   readonly message: string;
   readonly fields?: Fields;
 }
 
-/** The codes that this server gives by itself. */
+/** The gRPC status codes that the transport itself uses. */
 export const STATUS = {
   cancelled: 1,
   deadlineExceeded: 4,
@@ -23,39 +26,50 @@ export const STATUS = {
 
 export const OK: CallStatus = { code: 0, message: '' };
 
-/** `:status: 200`, from the constant table. */
+/** `:status: 200`, as an index into HPACK's static table. */
 const SUCCESS = '\x88';
-/** A table of no bytes. */
+/** The HPACK instruction that sets the size of the dynamic table to 0. */
 const NO_TABLE = '\x20';
 const TABLE_BYTES = 4_096;
 const STATIC_COUNT = 61;
-/** Bytes of a message in a status: clients in C refuse more than 16 KiB of trailers, and then hear of no status at all. */
+/**
+ * The size limit of an encoded status message. C-based gRPC clients reject more than 16 KiB of trailers, and would then
+ * get no status at all.
+ */
 const MESSAGE_BYTES_MAX = 8_192;
 
 const CONTENT_TYPE = ['content-type', 'application/grpc'] as const;
 const STATUS_OK = ['grpc-status', '0'] as const;
 
-/** Blocks that name a kept field, by how many were kept after it. */
+/**
+ * Precomputed blocks that refer to an entry of the dynamic table. The array index is the number of entries that were
+ * added after it.
+ */
 const ENDS = [1, 2].map((place) => Buffer.of(0x80 | (STATIC_COUNT + place)));
 const STARTS = ENDS.map((index) => Buffer.concat([Buffer.from(SUCCESS, 'latin1'), index]));
 
 export class ResponseHeaders {
-  /** How many fields this side has put into the peer's table; and when it did so with these two, from 1 on. */
+  /**
+   * The number of fields added to the peer's dynamic table, and (below) the 1-based order in which each of the two was
+   * added, or 0 if it was not.
+   */
   #kept = 0;
   #contentType = 0;
   #statusOk = 0;
   #hasTable = true;
-  /** The peer is to hear that the table is not used any more. */
+  /** Whether the next block must begin with `NO_TABLE`. */
   #saysSize = false;
 
-  /** The peer keeps no more than so many bytes. */
+  /**
+   * Applies the peer's SETTINGS_HEADER_TABLE_SIZE. If it is below the default, the dynamic table is not used any more.
+   */
   limit(bytes: number): void {
     if (bytes >= TABLE_BYTES || !this.#hasTable) return;
     this.#hasTable = false;
     this.#saysSize = true;
   }
 
-  /** The block before the first message. */
+  /** Encodes the response headers. */
   start(fields: Fields): Buffer {
     if (fields.length > 0) return this.#block(SUCCESS, field(CONTENT_TYPE), ...fields.map((each) => field(each)));
     if (this.#contentType > 0 && this.#hasTable) return STARTS[this.#kept - this.#contentType] as Buffer;
@@ -63,7 +77,9 @@ export class ResponseHeaders {
     return this.#block(SUCCESS, field(CONTENT_TYPE, this.#hasTable));
   }
 
-  /** The block after the last message. `isFirst`: there was no message, and no block before this one. */
+  /**
+   * Encodes the trailers. If `isFirst`, no headers were sent, so this is a trailers-only response that includes them.
+   */
   end(status: CallStatus, isFirst: boolean): Buffer {
     const { code, message, fields } = status;
     if (code === 0 && fields === undefined && !isFirst) return this.#endOk();
@@ -73,7 +89,7 @@ export class ResponseHeaders {
     return isFirst ? this.#block(SUCCESS, field(CONTENT_TYPE), ...parts) : this.#block(...parts);
   }
 
-  /** A block with just these fields: of an answer to what is no gRPC, or of a request. */
+  /** Encodes exactly these fields, for a plain HTTP response or an outgoing request. */
   literal(fields: Fields): Buffer {
     return this.#block(...fields.map((each) => field(each)));
   }
@@ -84,7 +100,7 @@ export class ResponseHeaders {
     return this.#block(field(STATUS_OK, this.#hasTable));
   }
 
-  /** Each character of the parts is a byte. */
+  /** Joins Latin-1 strings, in which each character is one byte, into a header block. */
   #block(...parts: readonly string[]): Buffer {
     const size = this.#saysSize ? NO_TABLE : '';
     this.#saysSize = false;
@@ -92,12 +108,12 @@ export class ResponseHeaders {
   }
 }
 
-/** A field as text, kept in the peer's table or not (RFC 7541, section 6.2). */
+/** Encodes a literal field (RFC 7541, section 6.2). If `isIndexed`, the peer adds it to its dynamic table. */
 function field([name, value]: readonly [string, string], isKept = false): string {
   return (isKept ? '\x40' : '\0') + integer(name.length) + name + integer(value.length) + value;
 }
 
-/** An integer whose first byte has seven bits for it (section 5.1). */
+/** Encodes an integer with a 7-bit prefix (RFC 7541, section 5.1). */
 function integer(value: number): string {
   if (value < 0x7f) return String.fromCharCode(value);
   const out = [0x7f];
@@ -106,14 +122,17 @@ function integer(value: number): string {
   return String.fromCharCode(...out, rest);
 }
 
-/** Printable ASCII characters but for the percent sign stay as they are; the rest is UTF-8 in hex digits. */
+/**
+ * Encodes and truncates a `grpc-message`. Everything except printable ASCII, and the percent sign itself, is
+ * percent-encoded as UTF-8.
+ */
 function percentEncoded(message: string): string {
   const encoded = message
     .slice(0, MESSAGE_BYTES_MAX)
     .toWellFormed()
     .replaceAll(/[^ -$&-~]+/g, (run) => encodeURIComponent(run));
   let end = MESSAGE_BYTES_MAX;
-  // Neither within the three characters of a byte, nor before a byte that continues a character.
+  // Do not cut inside a `%XX` escape, or between the bytes of one UTF-8 character.
   while (encoded[end - 1] === '%' || encoded[end - 2] === '%' || /^%[89AB]/.test(encoded.slice(end, end + 2))) end--;
   // Receivers drop a field whose value begins or ends with a space (RFC 9113, section 8.2.1).
   return encoded.slice(0, end).trim();

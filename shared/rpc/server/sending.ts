@@ -1,4 +1,7 @@
-/** What waits to be sent on one connection, within the windows that the peer grants (RFC 9113, section 5.2). Calls are served round robin. */
+/**
+ * Sends the queued data of a connection's calls within the peer's flow-control windows (RFC 9113, section 5.2). Calls
+ * are served round robin.
+ */
 import type { Backlog } from './backlog.ts';
 import { CODE, ConnectionError, FLAG, FRAME, PAYLOAD_BYTES_MAX, WINDOW_BYTES, WINDOW_BYTES_MAX } from './frames.ts';
 import { readSettings, requireLength } from './frames.ts';
@@ -7,22 +10,22 @@ import type { Output } from './output.ts';
 import type { ResponseHeaders } from './response-headers.ts';
 
 export class Sending<Call extends Backlog> {
-  /** How many calls the peer takes at a time. */
+  /** The peer's limit on concurrent streams. */
   callsMax = Infinity;
   readonly #output: Output;
   readonly #headers: ResponseHeaders;
   readonly #onSent: (call: Call) => void;
-  /** Bytes that the peer takes on this connection, and on a new call. */
+  /** The connection's send window, and the initial send window of a new call. */
   #window = WINDOW_BYTES;
   #callWindow = WINDOW_BYTES;
-  /** Calls that have something to send. Those that only their own window holds up are in neither set. */
+  /** Calls that have data to send. A call that is blocked only by its own window is neither here nor in `#blocked`. */
   readonly #ready = new Set<Call>();
-  /** Calls that the window of the connection holds up. */
+  /** Calls that are blocked by the connection's window. */
   readonly #blocked = new Set<Call>();
   #isPumping = false;
   #wasGranted = false;
 
-  /** `onSent`: nothing of a call waits, so it may end. */
+  /** `onSent` is called when a call's queue is empty, so that the call can be ended. */
   constructor(output: Output, headers: ResponseHeaders, onSent: (call: Call) => void) {
     this.#output = output;
     this.#headers = headers;
@@ -33,20 +36,20 @@ export class Sending<Call extends Backlog> {
     return this.#callWindow;
   }
 
-  /** Whether the peer has opened the window of the connection since this was last asked. */
+  /** Whether the peer has sent a WINDOW_UPDATE for the connection since the last call of this method. */
   hasMoved(): boolean {
     const wasGranted = this.#wasGranted;
     this.#wasGranted = false;
     return wasGranted;
   }
 
-  /** Whether a message can be sent at once. */
+  /** Whether the message fits in one frame and in both windows, so that it can be sent immediately. */
   takes(call: Call, message: Buffer): boolean {
     const bytes = PREFIX_BYTES + message.length;
     return bytes <= PAYLOAD_BYTES_MAX && bytes <= this.#window && bytes <= call.sendWindow && !this.#output.isFull;
   }
 
-  /** Sends a message that `takes` allows. */
+  /** Sends a message in one frame. Check `takes` first. */
   whole(call: Call, message: Buffer): void {
     const bytes = PREFIX_BYTES + message.length;
     this.#output.message(call.stream, message);
@@ -64,9 +67,10 @@ export class Sending<Call extends Backlog> {
     if (this.#blocked.size > 0) this.#blocked.delete(call);
   }
 
-  /** Sends as much as the peer takes. */
+  /** Sends as much queued data as the windows and the socket allow. */
   pump(): void {
-    // A handler that hears that a message has left may write the next. With a loop within a loop for each call, the stack would overflow.
+    // Guard against reentry. A handler may write its next message from `onSent`, and nested loops for many calls would
+    // overflow the stack.
     if (this.#isPumping) return;
     this.#isPumping = true;
     try {
@@ -92,12 +96,15 @@ export class Sending<Call extends Backlog> {
     this.#output.part(call.stream, bytes, from, to);
     this.#window -= to - from;
     call.sendWindow -= to - from;
-    // It goes to the end of the line.
+    // Put the call at the back of the queue, for round robin.
     this.#ready.add(call);
     call.sent(to - from)?.();
   }
 
-  /** The peer takes more on the connection, or of a call, which may be over. False if it breaks the protocol for that call. */
+  /**
+   * Handles a WINDOW_UPDATE for the connection (stream 0) or for a call, which may have ended. Returns false if the
+   * update is invalid for that call.
+   */
   onWindow(stream: number, call: Call | undefined, payload: Buffer): boolean {
     requireLength(payload.length === 4);
     const bytes = payload.readUInt32BE(0) & WINDOW_BYTES_MAX;
@@ -107,16 +114,16 @@ export class Sending<Call extends Backlog> {
     return true;
   }
 
-  /** Takes and acknowledges the settings of the peer. `calls`: all that are open. */
+  /** Applies and acknowledges the peer's SETTINGS. `calls` are all open calls of the connection. */
   onSettings(flags: number, payload: Buffer, calls: Iterable<Call>): void {
     if ((flags & FLAG.ack) !== 0) return requireLength(payload.length === 0);
     requireLength(payload.length % 6 === 0);
-    // Before anything that the new values let out.
+    // Acknowledge first, so that the ACK precedes any data that the new settings unblock.
     this.#output.frame(FRAME.settings, FLAG.ack, 0, []);
     const { tableBytes, window, streams = this.callsMax } = readSettings(payload);
     this.callsMax = streams;
     for (const bytes of tableBytes) this.#headers.limit(bytes);
-    // Once, however often it was given: it concerns every call.
+    // Apply only the last window size in the frame, because each change has to visit every call.
     if (window !== undefined) this.#setCallWindow(window, calls);
   }
 
@@ -125,7 +132,7 @@ export class Sending<Call extends Backlog> {
     this.#wasGranted = true;
     if (this.#window > WINDOW_BYTES_MAX)
       throw new ConnectionError(CODE.flowControl, 'the window of the connection is too large');
-    // One after the other, so that a small window costs little however many wait for it.
+    // Unblock calls only while the window lasts, so that a small update is cheap even if many calls are blocked.
     for (const call of this.#blocked) {
       if (this.#window <= 0) break;
       this.#blocked.delete(call);
@@ -133,7 +140,7 @@ export class Sending<Call extends Backlog> {
     }
   }
 
-  /** The peer takes more of one call. Returns false if that is more than any window may be. */
+  /** Increases a call's send window. Returns false if that exceeds the protocol's maximum. */
   #grantCall(call: Call, bytes: number): boolean {
     call.sendWindow += bytes;
     if (call.sendWindow > WINDOW_BYTES_MAX) return false;
@@ -141,7 +148,7 @@ export class Sending<Call extends Backlog> {
     return true;
   }
 
-  /** The peer changes the window of all calls, open ones too: they may come below zero. */
+  /** Applies a new initial window size. It also changes the windows of open calls, which may become negative. */
   #setCallWindow(bytes: number, calls: Iterable<Call>): void {
     const more = bytes - this.#callWindow;
     this.#callWindow = bytes;

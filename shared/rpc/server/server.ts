@@ -1,6 +1,7 @@
 /**
- * A gRPC server on plain sockets: HTTP/2 (RFC 9113) without what gRPC does not use. Everything that one read brings is handled at once,
- * as far as the scheduler allows, and what it causes leaves in one write. See README.md.
+ * A gRPC server on raw sockets, which implements the parts of HTTP/2 (RFC 9113) that gRPC uses. All frames from one
+ * read are handled together, as far as the scheduler allows, and the resulting output is sent in one write. See
+ * README.md.
  */
 import { createServer } from 'node:net';
 import type { AddressInfo, Server, Socket } from 'node:net';
@@ -32,64 +33,76 @@ export interface GrpcServerOptions {
   readonly limits?: Partial<ServerLimits>;
   /** The methods, by path, such as `/synod.v1.ProposerService/Propose`. */
   readonly routes: ReadonlyMap<string, Route>;
-  /** Certificate and key. Without them, the connections are plain. */
+  /** The TLS options, with certificate and key. Default: no TLS. */
   readonly tls?: TlsOptions;
-  /** With TLS: what calls say of their caller (`ServedCall.identity`). If it throws, the connection is refused. */
+  /** With TLS, determines a connection's `ServedCall.identity`. If this throws, the connection is refused. */
   readonly identify?: (socket: TLSSocket) => unknown;
-  /** Whether all connections are of members, or those whose first calls have such headers. Members need no permits. Default: none is. */
+  /**
+   * Which connections belong to members, who need no memory permits. `only` means all of them; a function decides from
+   * the headers of the first call. Default: none.
+   */
   readonly members?: 'only' | ((headers: RequestHeaders) => boolean);
-  /** Takes connections whose callers speak HTTP/1, with what `identify` returned. Default: they are refused. */
+  /**
+   * Takes over a connection that speaks HTTP/1, with the result of `identify`. Default: such connections are refused.
+   */
   readonly onHttp1?: (socket: Socket, identity: unknown) => void;
-  /** Answers requests by HTTP/2 that are no gRPC. Default: they are refused. */
+  /** Handles plain (non-gRPC) HTTP/2 requests. Default: they are refused. */
   readonly onHttp2?: Handler;
-  /** Shared with the other servers of the process. Default: this one has the whole budget. */
+  /** The admission control that the servers of this process share. Default: a new one with the whole memory budget. */
   readonly admission?: Admission;
-  /** All connections of this server share the turns of this tenant. Default: those of no tenant. */
+  /**
+   * The tenant that all connections of this server belong to, for fair sharing of memory and CPU time. Default: none.
+   */
   readonly tenant?: string | undefined;
-  /** The status of a request for which there is no memory. */
+  /** The status for a request that is refused for lack of memory. */
   readonly overloaded?: CallStatus;
   /** Default: nothing is logged. */
   readonly log?: Log;
-  /** The trailers of a status that the transport makes. Default: none. */
+  /** Returns the trailers for a status that the server itself creates. Default: none. */
   readonly errorFields?: (code: number, isHandled: boolean) => Fields;
-  /** Until this resolves, connections get no answer, so clients with several addresses use the others. Default: none waits. */
+  /**
+   * Until this promise resolves, connections are accepted but get no response, so clients with several addresses use
+   * the others. Default: serve immediately.
+   */
   readonly opening?: Promise<void> | undefined;
-  /** A connection was refused or ended, because it went beyond a limit or broke the protocol. */
+  /** Called when a connection is refused or closed because it exceeded a limit or violated the protocol. */
   readonly onRefused?: (peer: string, why: string, refusal: Refusal) => void;
 }
 
 const ignore = (): void => undefined;
 const NO_LOG: Log = { debug: ignore, info: ignore, warn: ignore, error: ignore, fatal: ignore };
 
-/** One timer serves all deadlines, at most so often. Milliseconds. */
+/** One timer enforces all deadlines. This is its minimum delay, in milliseconds. */
 const SWEEP_MS = 20;
-/** How often a server that closes looks for connections whose calls have ended. Milliseconds. */
+/** During shutdown, how often the server checks for connections that can now be retired, in milliseconds. */
 const RETIRE_MS = 10;
 
-/** So many bytes tell the preface of HTTP/2 from every method of HTTP/1. */
+/** This many bytes are enough to distinguish the HTTP/2 preface from any HTTP/1 method. */
 const TELLING_BYTES = 3;
 
 export class GrpcServer {
   readonly #limits: ServerLimits;
   readonly #hub: Hub;
   readonly #server: Server;
-  /** The same, with TLS. */
+  /** The same object as `#server` if TLS is on, and otherwise undefined. */
   readonly #tlsServer: TlsServer | undefined;
   readonly #options: GrpcServerOptions;
   readonly #connections = new Set<Connection>();
-  /** Also those within their handshake, and those that speak HTTP/1. */
+  /** All accepted sockets, including those in the TLS handshake and those that speak HTTP/1. */
   readonly #sockets = new Set<Socket>();
-  /** With TLS: those whose handshake has not ended, by their ends. */
+  /** The sockets that are still in the TLS handshake, keyed by their remote and local addresses. */
   readonly #greeting = new Map<string, Socket>();
-  /** The connections that wait for `opening`, and how each goes on. It is undefined once the server is open. */
+  /**
+   * The connections that wait for `opening`, each with the function that serves it. Undefined once the server is open.
+   */
   #waiting: Map<Socket, () => void> | undefined;
-  /** What `connectionsMax` limits. A port for members has its own. */
+  /** The counter that `connectionsMax` limits. Client ports share one, and a port for members has its own. */
   readonly #open: { count: number };
   readonly #shortage: Shortage;
   #sweep: { readonly at: number; readonly timer: NodeJS.Timeout } | undefined;
-  /** How many connections and calls were refused, and why. */
+  /** The number of refused connections and calls, by reason. */
   readonly refusals = new Map<Refusal, number>();
-  /** Connections that have something to send. */
+  /** Connections with buffered output, to be flushed at the end of this tick. */
   #dirty: Connection[] = [];
   readonly #timers: (() => void)[] = [];
 
@@ -133,10 +146,11 @@ export class GrpcServer {
         if (peer !== undefined && why !== undefined) onRefused?.(peer, why, refusal);
       },
     };
-    // Without `allowHalfOpen`, a caller that closes its side would lose answers that are still in work.
-    // TLS gets it only after the handshake, or a caller that leaves before would stay until its time is up.
+    // Sockets allow half-open connections, so that a client that closes its side still gets its pending responses. With
+    // TLS, that is enabled only after the handshake; otherwise a client that left during it would linger until this
+    // timeout.
     const handshakeTimeout = this.#limits.firstRequestMsMax;
-    // Some clients and proxies of gRPC offer both.
+    // Prefer HTTP/2, because some gRPC clients and proxies offer both protocols.
     const ALPNProtocols = options.onHttp1 === undefined ? ['h2'] : ['h2', 'http/1.1'];
     this.#tlsServer =
       tls === undefined ? undefined : createTlsServer({ noDelay: true, ALPNProtocols, handshakeTimeout, ...tls });
@@ -156,16 +170,19 @@ export class GrpcServer {
   #whenOpen(socket: Socket, serve: () => void): void {
     if (this.#waiting === undefined) return serve();
     this.#waiting.set(socket, serve);
-    // An error is followed by `close`.
+    // Errors can be ignored here, because each is followed by `close`.
     socket.on('error', ignore).once('close', () => this.#waiting?.delete(socket));
   }
 
-  /** New connections use these keys and certificates. Those that are open stay. */
+  /** Uses these keys and certificates for new connections. Open connections are not affected. */
   renew(tls: TlsOptions): void {
     this.#tlsServer?.setSecureContext(tls);
   }
 
-  /** Tells callers that may have come through a balancer to connect again. Their calls in progress are still served. */
+  /**
+   * Sends GOAWAY to clients that may have come through a load balancer, so that they reconnect. Their calls in progress
+   * are still served.
+   */
   refer(): void {
     for (const connection of this.#connections) connection.refer();
   }
@@ -188,9 +205,10 @@ export class GrpcServer {
         else this.#serve(socket, socket.alpnProtocol === 'h2', identity);
       });
     });
-    // Node leaves connections open that never come to speak TLS.
+    // Close connections whose handshake fails or times out, because Node would leave them open.
     server.on('tlsClientError', (error: NodeJS.ErrnoException, socket: Socket) => {
-      // It left, as the checks of load balancers do, or was refused before its handshake.
+      // Do not report a client that disconnected, as load balancer checks do, or one that we refused before its
+      // handshake.
       if (error.code === 'ECONNRESET') {
         socket.destroy();
         return;
@@ -203,13 +221,15 @@ export class GrpcServer {
     return this.#connections.size;
   }
 
-  /** Resolves with the port. Rejects with the error of the system where the address cannot be used. */
+  /**
+   * Starts listening, and resolves to the bound port. Rejects with the system's error if the address cannot be used.
+   */
   listen(host: string, port: number): Promise<number> {
     return new Promise((resolve, reject) => {
       this.#server.once('error', reject);
       this.#server.listen(port, host, () => {
         this.#server.off('error', reject);
-        // Such as a lack of descriptors: the next connection may succeed.
+        // Later errors, such as running out of descriptors, are only logged, because the next connection may succeed.
         this.#server.on('error', (error) => this.#shortage.begin({ port, error: error.message }));
         this.#timers.push(everyBeat(backgroundClock, this.#hub.admission.timing.tickMs, this.#tick));
         resolve((this.#server.address() as AddressInfo).port);
@@ -217,7 +237,10 @@ export class GrpcServer {
     });
   }
 
-  /** Takes no more connections, and retires those that it has. Resolves when all calls have ended, or after `graceMs`, when the rest is cut off. */
+  /**
+   * Stops accepting connections and shuts the open ones down gracefully. Resolves when all calls have ended, or after
+   * `graceMs`, when the remaining connections are destroyed.
+   */
   async close(graceMs: number): Promise<void> {
     const closed = new Promise((resolve) => this.#server.close(resolve));
     const retire = (): void => {
@@ -225,7 +248,7 @@ export class GrpcServer {
     };
     retire();
     this.#timers.push(everyMs(realClock, RETIRE_MS, retire));
-    // They have no calls.
+    // Sockets that are in the handshake or waiting for `opening` have no calls, so close them now.
     for (const socket of [...this.#greeting.values(), ...(this.#waiting?.keys() ?? [])]) socket.destroy();
     const late = setTimeout(() => {
       for (const connection of this.#connections) connection.destroy();
@@ -264,7 +287,7 @@ export class GrpcServer {
     this.#expireAt(next);
   };
 
-  /** Before any handshake. */
+  /** Handles a new TCP connection, before any TLS handshake, and enforces the connection limit. */
   #accept(socket: Socket, isPlain: boolean): void {
     const { connectionsMax } = this.#limits;
     if (this.#open.count >= connectionsMax) {
@@ -285,7 +308,10 @@ export class GrpcServer {
     else this.#greeting.set(ends, socket);
   }
 
-  /** `isHttp2`: the handshake of TLS said so. Some probes say nothing in theirs, and speak HTTP/1. */
+  /**
+   * Serves a connection. `isHttp2` is true if ALPN negotiated HTTP/2. Otherwise the first bytes decide, because some
+   * probes negotiate nothing and speak HTTP/1.
+   */
   #serve(socket: Socket, isHttp2: boolean, identity?: unknown): void {
     if (isHttp2 || this.#options.onHttp1 === undefined) this.#connect(socket, identity);
     else this.#listenFirst(socket, identity);
@@ -295,14 +321,17 @@ export class GrpcServer {
     this.#connections.add(new Connection(socket, this.#tlsServer === undefined, this.#hub, identity));
   }
 
-  /** HTTP/2 begins with a preface that is no request of HTTP/1. */
+  /**
+   * Reads the first bytes to tell the HTTP/2 preface from an HTTP/1 request, and then hands the socket to the right
+   * server.
+   */
   #listenFirst(socket: Socket, identity: unknown): void {
     const late = setTimeout(() => {
       this.#refuse(socket, 'first.request.time', 'it sent nothing');
     }, this.#limits.firstRequestMsMax).unref();
-    // It is followed by `close`.
+    // Errors can be ignored here, because each is followed by `close`.
     const onError = (): void => undefined;
-    // A caller that only looks whether the port is open has done nothing wrong.
+    // Do not report a client that closes without sending anything, such as a TCP health check.
     const onEnd = (): void => void socket.destroy();
     socket.on('error', onError).on('end', onEnd);
     socket.once('close', () => {
@@ -329,17 +358,24 @@ export class GrpcServer {
   }
 }
 
-/** No two open connections of a port share both ends. */
+/** Returns a key that is unique among the open connections of a port. */
 function endsOf(socket: Socket): string {
   return `${peerOf(socket)} to ${socket.localAddress ?? ''}`;
 }
 
-/** Such calls must end first: after GOAWAY, the client's next ping would end them (grpc-node issue 3068). A watch of health never ends. */
+/**
+ * Whether a grpc-js client has calls on this connection. They must finish before GOAWAY is sent, because the client's
+ * next ping after GOAWAY would abort them (grpc-node issue 3068). Health and reflection calls do not count, since a
+ * health watch never ends.
+ */
 function hasCallsOfGrpcJs({ calls }: Connection): boolean {
   return [...calls.values()].some(({ headers }) => !headers.path.startsWith('/grpc.') && headers.isOfGrpcJs);
 }
 
-/** The message of an error of OpenSSL has addresses and source lines around its reason. */
+/**
+ * Returns a short reason for a failed handshake. OpenSSL's full message is cluttered with addresses and source
+ * locations.
+ */
 function whyNoHandshake({ code, message, reason }: NodeJS.ErrnoException & { readonly reason?: string }): string {
   if (code === 'ERR_SSL_WRONG_VERSION_NUMBER' || code === 'ERR_SSL_HTTP_REQUEST')
     return 'this port has TLS, and the caller spoke without it';

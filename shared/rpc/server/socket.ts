@@ -1,25 +1,27 @@
-/** Names, reads and ends of sockets. */
+/** Helpers for naming, reading and closing sockets. */
 import { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { hostname } from 'node:os';
 import { TLSSocket } from 'node:tls';
 
-/** Address and port of the other side. Two connections can share them, if they go to different addresses of this host. */
+/** Returns the peer's `address:port`. Two connections can have the same one if they go to different local addresses. */
 export function peerOf({ remoteAddress = '', remotePort = 0 }: Socket): string {
   return `${remoteAddress.includes(':') ? `[${remoteAddress}]` : remoteAddress}:${remotePort}`;
 }
 
-/** All plain sockets read into it. */
+/** The read buffer that all sockets without TLS share. */
 const incoming = Buffer.allocUnsafeSlow(64 * 1024);
 
-/** Not documented by Node: what its option `onread` calls. */
+/** The undocumented method behind Node's `onread` socket option. */
 interface Reading {
   readonly _handle?: { readonly useUserBuffer?: (buffer: Buffer) => void } | null;
 }
 
 /**
- * Hands on what comes on a socket. The bytes are good only until `onBytes` returns. A plain socket goes past Node's streams, which take new
- * memory for each read. The option `onread` does that too, but accepted sockets cannot have it, so this sets what it would.
+ * Calls `onBytes` with the data received on a socket. The bytes are valid only until it returns.
+ *
+ * Without TLS, this bypasses Node's streams, which allocate a buffer for each read. The `onread` option does the same,
+ * but is not available for accepted sockets, so its internal fields are set directly.
  */
 export function readInto(socket: Socket, onBytes: (bytes: Buffer) => void): void {
   socket.on('data', onBytes);
@@ -31,7 +33,10 @@ export function readInto(socket: Socket, onBytes: (bytes: Buffer) => void): void
   handle.useUserBuffer(incoming);
 }
 
-/** Destroys a socket after `ms` milliseconds, unless it closes before: a timer that stayed would keep its whole server in memory. */
+/**
+ * Destroys a socket after `ms` milliseconds. The timer is cleared if the socket closes first, because it would keep the
+ * whole server in memory.
+ */
 export function linger(socket: Duplex, ms: number): void {
   if (socket.destroyed) return;
   const late = setTimeout(() => socket.destroy(), ms).unref();
@@ -40,15 +45,20 @@ export function linger(socket: Duplex, ms: number): void {
   });
 }
 
-/** Not documented by Node: the socket below one with TLS. Only that can be reset, and the other closes with it. */
+/**
+ * Node's undocumented link from a TLS socket to its TCP socket. Only the TCP socket can be reset, which closes both.
+ */
 interface Wrapping {
   readonly _parent?: unknown;
 }
 
-/** For a client that does not read. After a mere close, the system would keep megabytes for it. */
+/**
+ * Closes a connection with a TCP reset. After a normal close, the kernel could keep megabytes of unsent data for a
+ * client that does not read.
+ */
 export function reset(socket: Socket): void {
   const tcp = (socket as Wrapping)._parent ?? socket;
-  // While a shutdown is under way, a reset fails, and Node then never closes the descriptor.
+  // A reset fails while a shutdown is in progress, and Node then never closes the descriptor.
   const isShuttingDown = socket.writableEnded && socket.writableLength === 0 && !socket.writableFinished;
   if (tcp instanceof Socket && !tcp.destroyed && !socket.destroyed && !isShuttingDown) tcp.resetAndDestroy();
   else socket.destroy();
@@ -56,7 +66,10 @@ export function reset(socket: Socket): void {
 
 const firstLabel = (name: string): string => name.toLowerCase().replace(/\..*/, '');
 
-/** Whether the address that a client dialled names this machine, and so no balancer. `localAddress`: where the connection arrived. */
+/**
+ * Whether the address that a client dialled (`authority`) names this machine itself, rather than a load balancer.
+ * `localAddress` is the IP address at which the connection arrived.
+ */
 export function namesThisHost(authority: string, localAddress = '', ownName = hostname()): boolean {
   const host = authority.replace(/:\d+$/, '').replace(/^\[(.*)\]$/, '$1');
   if (host === localAddress.replace(/^::ffff:/, '') || host === '::1' || host.startsWith('127.')) return true;

@@ -1,6 +1,6 @@
 /** The constant tables of header compression (HPACK, RFC 7541). */
 
-/** Appendix A: the fields with the indexes from 1 on. */
+/** The static table (RFC 7541, appendix A). The first field has index 1. */
 export const STATIC_FIELDS: readonly (readonly [name: string, value: string])[] = [
   [':authority', ''],
   [':method', 'GET'],
@@ -66,8 +66,9 @@ export const STATIC_FIELDS: readonly (readonly [name: string, value: string])[] 
 ];
 
 /**
- * Appendix B: the bits of the code of every byte, and of the end of a string (256). The codes themselves follow: they count up, the
- * shorter ones first, and for each length in the order of the bytes.
+ * The length in bits of the Huffman code of each byte, and of the end-of-string symbol 256 (RFC 7541, appendix B). The
+ * code is canonical, so the lengths determine it: codes are assigned in ascending order, by length and then by byte
+ * value.
  */
 export const HUFFMAN_BITS: readonly number[] = `
   13 23 28 28 28 28 28 28 28 24 30 28 28 30 28 28 28 28 28 28 28 28 30 28 28 28 28 28 28 28 28 28

@@ -1,13 +1,17 @@
 /**
- * Bounds what a connection with TLS keeps of its writes (R14). Node encrypts a whole write into one buffer outside the heap, and keeps
- * that buffer until the connection closes. No limit sees it, so a large write is made in pieces, one after the other.
+ * R14: limits the memory that a TLS connection retains from its writes. Node encrypts a whole write into one buffer
+ * outside the heap, and keeps that buffer until the connection closes. No budget accounts for it, so large writes are
+ * split into sequential pieces.
  */
 import type { Writable } from 'node:stream';
 
 const PIECE_BYTES = 64 * 1024;
-/** Each piece takes a tick of the event loop, so small ones are slow in a busy process. */
+/**
+ * The larger piece size for a limited number of connections. Each piece takes a tick of the event loop, so small pieces
+ * are slow in a busy process.
+ */
 const LARGE_PIECE_BYTES = 1024 * 1024;
-/** So many connections of the process may have large pieces, besides those of members. The first that need them get them. */
+/** Maximum number of client connections that may use large pieces, first come first served. Members always may. */
 export const LARGE_WRITERS_MAX = 32;
 
 let largeWriters = 0;
@@ -45,12 +49,18 @@ export function boundWrites(socket: Writable, isMember: boolean): void {
   };
 }
 
-/** The bytes of the write in progress whose pieces have yet to begin. They fall while a slow reader takes a large write. */
+/**
+ * Returns the bytes of the current write that have not been passed to TLS yet. A falling value shows that a slow reader
+ * is making progress.
+ */
 export function unwrittenBytes(socket: Writable): number {
   return unwritten.get(socket)?.reduce((sum, { length }) => sum + length, 0) ?? 0;
 }
 
-/** A connection counts until it closes, as Node keeps the buffer. */
+/**
+ * Claims one of the `LARGE_WRITERS_MAX` places. It is held until the connection closes, because Node keeps the buffer
+ * that long.
+ */
 function mayWriteLarge(socket: Writable): boolean {
   if (socket.destroyed || largeWriters >= LARGE_WRITERS_MAX) return false;
   largeWriters++;
@@ -58,7 +68,10 @@ function mayWriteLarge(socket: Writable): boolean {
   return true;
 }
 
-/** Takes up to so many bytes from `rest`, which has its first chunk last: `shift` would copy all of a long array. */
+/**
+ * Removes up to `bytes` bytes from `rest`. The array is in reverse order, because `shift` would copy all of a long
+ * array.
+ */
 function takePiece(rest: Buffer[], bytes: number): Chunks {
   const piece: Chunks = [];
   for (let left = bytes; left > 0 && rest.length > 0;) {

@@ -1,6 +1,7 @@
 /**
- * The certificate, the key and the authorities of this process, read from files again and again: what is new is used for new connections, and
- * those that are open stay, unless the other side's certificate is revoked. What is wrong is said, and the old ones stay in use.
+ * This process's certificate, key and trusted CAs, reloaded from their files periodically. New files apply to new
+ * connections. Open connections stay, unless the peer's certificate is revoked. If new files are unusable, the problem
+ * is reported and the old ones stay in use.
  */
 import { X509Certificate, createPrivateKey } from 'node:crypto';
 import { readFileSync } from 'node:fs';
@@ -19,9 +20,9 @@ import type { Shown } from './revoked.ts';
 import { faultInHandshake, TOO_SLOW } from './trial.ts';
 import type { Use } from './trial.ts';
 
-/** PEM files. Without a certificate and its key, this process shows none. */
+/** Paths of PEM files. Without `cert` and `key`, this process presents no certificate. */
 export interface CertificateFiles {
-  /** The authorities that sign the certificates of others. Default: those that Node knows. */
+  /** The CAs that sign the certificates of peers. Default: Node's built-in root certificates. */
   readonly ca?: string | undefined;
   readonly cert?: string | undefined;
   readonly key?: string | undefined;
@@ -29,27 +30,33 @@ export interface CertificateFiles {
   readonly clientsCa?: string | undefined;
   /** A certificate revocation list, which may also be in DER. */
   readonly crl?: string | undefined;
-  /** The first word of the settings that name these files, for messages. Default `tls`. */
+  /** The prefix of the settings that name these files, for error messages. Default `tls`. */
   readonly section?: string;
 }
 
 interface Loaded {
   readonly ca: Buffer;
   readonly clientsCa: Buffer;
-  /** The lists in both files, and that of `crl`. */
+  /** The revocations from the `ca`, `clientsCa` and `crl` files. */
   readonly revoked: ReadonlySet<string>;
   readonly own: { readonly cert: Buffer; readonly key: Buffer; readonly x509: X509Certificate } | undefined;
 }
 
 export interface CertificatesOptions {
   readonly files: CertificateFiles;
-  /** Why a certificate is not for this process. Default: every one is. */
+  /**
+   * Returns why a certificate does not belong to this process, or undefined if it does. Default: any certificate is
+   * accepted.
+   */
   readonly check?: (certificate: X509Certificate) => string | undefined;
-  /** `ca` signs the certificate of a member, too. Others may have an authority of their own. */
+  /**
+   * How the certificate is used. A member's certificate must be signed by `ca`; for other uses it may come from a
+   * different CA.
+   */
   readonly use: Use;
-  /** New files are in use. */
+  /** Called after new files have been taken into use. */
   readonly onRenewed?: () => void;
-  /** New files cannot be used, and why. Called once for each reason. */
+  /** Called with the reason if new files cannot be used. The same reason is not reported twice in a row. */
   readonly onTrouble?: (why: string) => void;
 }
 
@@ -60,27 +67,30 @@ const MEMBER_USAGES = { serverAuth: '1.3.6.1.5.5.7.3.1', clientAuth: '1.3.6.1.5.
 export class Certificates {
   readonly #options: CertificatesOptions;
   readonly #timer: NodeJS.Timeout;
-  /** Open connections, with the certificate of the other side. */
+  /** The open connections with their peers' certificates, so that they can be closed on revocation. */
   readonly #admitted = new Map<TLSSocket, Shown>();
   #loaded: Loaded;
-  /** Of `#loaded`, from the first connection on. */
+  /** The TLS context for outgoing connections, created from `#loaded` on first use. */
   #context: SecureContext | undefined;
   #expiresAt: number | undefined;
-  /** The list that holds now. It may have more than `#loaded`, from files that cannot be used otherwise. */
+  /**
+   * The revocations in force. These can be more than those in `#loaded`, because new revocations apply even if the new
+   * files are otherwise unusable.
+   */
   #revoked: ReadonlySet<string>;
-  /** Why the files could not be used when they were last read, and what was said of it. */
+  /** The error from the last reload, and the last error that was passed to `onTrouble`. */
   #trouble: string | undefined;
   #said: string | undefined;
   #isReading = false;
   #isClosed = false;
 
   /**
-   * Throws FAILED_PRECONDITION if the files cannot be used, UNAVAILABLE if one is empty or key and certificate do not fit together, and
-   * RESOURCE_EXHAUSTED if no more files can be opened.
+   * Loads the files. Throws UNAVAILABLE if one is empty or the key does not match the certificate, RESOURCE_EXHAUSTED
+   * if no file descriptor is left, and FAILED_PRECONDITION if they are otherwise unusable.
    */
   constructor(options: CertificatesOptions) {
     this.#options = options;
-    // A shell may hand over a key in a pipe. Later, none is waited for.
+    // This first read also accepts a pipe, in which a shell may pass a key. Reloads accept only regular files.
     this.#loaded = this.#load(readFileSync);
     this.#revoked = this.#loaded.revoked;
     this.#timer = setInterval(() => {
@@ -100,7 +110,7 @@ export class Certificates {
     return this.#loaded.own;
   }
 
-  /** When the certificate of this process, or an authority above it, expires: milliseconds since 1970. NaN without a certificate. */
+  /** The earliest expiry in this process's certificate chain, in milliseconds since 1970. NaN without a certificate. */
   get expiresAt(): number {
     return (this.#expiresAt ??= this.own === undefined ? NaN : endOfChain(this.own.cert, this.ca));
   }
@@ -115,8 +125,8 @@ export class Certificates {
   }
 
   /**
-   * False if the certificate of the other side is revoked. Otherwise, the connection is closed if that happens later. Call it only for
-   * a certificate that is valid.
+   * Returns false if the peer's certificate is revoked. Otherwise it tracks the connection, and closes it if the
+   * certificate is revoked later. Call this only after the certificate has been verified.
    */
   admits(socket: TLSSocket): boolean {
     if (socket.destroyed) return true;
@@ -129,7 +139,7 @@ export class Certificates {
     return true;
   }
 
-  /** Looks at the files now, unless the last look is still under way. */
+  /** Reloads the files now, unless a reload is already in progress. */
   async reread(): Promise<void> {
     if (this.#isReading) return;
     this.#isReading = true;
@@ -149,7 +159,7 @@ export class Certificates {
     if (isRenewed) this.#options.onRenewed?.();
   }
 
-  /** Whether new files were taken. */
+  /** Validates the files and takes them into use if they have changed. Returns whether it did. */
   async #renew(readFile: (file: string) => Buffer): Promise<boolean> {
     try {
       const loaded = this.#load(readFile, this.#loaded);
@@ -172,7 +182,10 @@ export class Certificates {
     }
   }
 
-  /** A fault in another file or line must not keep a stolen key valid. Only files that can all be used take a revocation back. */
+  /**
+   * Adds the readable revocations from files that are otherwise unusable, because an error elsewhere must not keep a
+   * stolen key valid. A revocation is lifted only by a fully successful reload.
+   */
   #addRevoked(readFile: (file: string) => Buffer): void {
     const { ca, clientsCa, crl } = this.#options.files;
     const revoked = new Set(this.#revoked);
@@ -182,20 +195,21 @@ export class Certificates {
         for (const line of file === crl ? linesOfCrl(bytes, file) : soundLines(bytes.toString('latin1')))
           revoked.add(line);
       } catch {
-        // That it cannot be read is reported.
+        // The caller already reports that the files are unusable.
       }
     this.#revoked = revoked;
   }
 
   #note(trouble: string): void {
-    // The first time, somebody may be writing the files one after the other.
+    // Report an error only when it occurs twice in a row. The first time, the files may be in the middle of being
+    // replaced.
     if (trouble === this.#trouble && trouble !== this.#said) this.#options.onTrouble?.((this.#said = trouble));
     this.#trouble = trouble;
   }
 
   /**
-   * For channels to servers whose certificates `check` takes: it returns what is wrong with others. Each new connection uses the files as
-   * they are then.
+   * Returns the handshake function for outgoing connections. `check` returns an error if the server's certificate is
+   * not the expected one. Each new connection uses the files that are current at that time.
    */
   secure(check: (certificate: PeerCertificate) => Error | undefined): Secure {
     return async (socket, servername) => {
@@ -216,8 +230,9 @@ export class Certificates {
   }
 
   /**
-   * Why others will probably refuse the files of the start. That is no reason to end: there are no older ones, the clock may be wrong for
-   * now, and the next files are taken while the process runs.
+   * Returns why peers will probably refuse the initial certificate, or undefined if it looks fine. This is only worth a
+   * warning: there is no older certificate to fall back on, the clock may be temporarily wrong, and better files are
+   * picked up without a restart.
    */
   faultAtStart(): Promise<string | undefined> {
     return this.#faultIn(this.#loaded).catch(messageOf);
@@ -230,7 +245,7 @@ export class Certificates {
     if (!isValidNow(own.x509)) return notValidNow(files, own.x509);
     const hasAuthority = leadsToRoot(own.cert, ca);
     if (use === 'member' && !hasAuthority) return notSigned(files);
-    // A start can keep the process busy for longer than a trial may take.
+    // Retry after a timeout, because startup can keep the process busy for longer than a trial handshake may take.
     while (!this.#isClosed) {
       const fault = await faultInHandshake(tlsOf(loaded), use, hasAuthority);
       if (fault !== TOO_SLOW) return fault === undefined ? undefined : failsTrial(files, fault);
@@ -238,29 +253,35 @@ export class Certificates {
     return undefined;
   }
 
-  /** Throws if others would refuse the new files. Open connections would hide that until some restart. */
+  /**
+   * Throws if peers would refuse the new files. Otherwise open connections would hide the problem until the next
+   * restart.
+   */
   async #requireUsable(loaded: Loaded): Promise<void> {
     const { own, ca } = loaded;
     const old = this.own;
     if (own === undefined || old === undefined) return;
     const { files, use } = this.#options;
     if (!own.cert.equals(old.cert) && !isValidNow(own.x509)) throw refusal(notValidNow(files, own.x509));
-    // A CRL is about clients, whose authority may number its certificates as that of this one does.
+    // Skip this check if there is a CRL. A CRL lists client certificates, whose serial numbers may collide with that of
+    // our own.
     if (files.crl === undefined && !own.cert.equals(old.cert) && isRevoked(loaded.revoked, shownOf(own.x509)))
       throw refusal(`${ownIn(files)} is revoked in ${named(files, 'ca')}: issue another`);
     const [hasAuthority, hadAuthority] = [leadsToRoot(own.cert, ca), leadsToRoot(old.cert, this.ca)];
-    // Where the old one did not lead to these authorities either, the others may trust other ones.
+    // Require a chain to `ca` only if the old certificate had one. If it did not, the peers may trust other CAs.
     if (use === 'member' && hadAuthority && !hasAuthority) throw refusal(notSigned(files));
     const fault = await faultInHandshake(tlsOf(loaded), use, hasAuthority);
     if (fault === undefined) return;
-    // A certificate that fails already, as after it has expired, is no reason to go on with the old authorities.
+    // If the certificate is unchanged and already fails in the same way, for example because it has expired, accept the
+    // new CAs anyway.
     if (own.cert.equals(old.cert) && fault === (await faultInHandshake(tlsOf(this.#loaded), use, hadAuthority))) return;
     throw refusal(failsTrial(files, fault));
   }
 
   #load(readFile: (file: string) => Buffer, old?: Loaded): Loaded {
     const read = (file: string, setting: string): Buffer => {
-      // The error of a read would show the name, which is then a key.
+      // Catch PEM text given in place of a file name. The error of a failed read would print it, and it may be a
+      // private key.
       if (file.includes('-----BEGIN')) throw refusal(`${setting} holds PEM text: give the name of a file instead`);
       try {
         return readFile(file);
@@ -295,15 +316,15 @@ export class Certificates {
       throw refusal(
         `the key in ${named(files, 'key')} is encrypted, and Synod takes no passphrase: decrypt it with openssl pkey`,
       );
-    // An empty one may be being written, like one that does not fit.
+    // An empty key file may still be being written, so it gets the retryable error below instead.
     if (key.length > 0 && !key.includes('PRIVATE KEY-----'))
       throw refusal(`${named(files, 'key')} holds no private key in PEM`);
     try {
       createSecureContext({ cert, key });
-      // OpenSSL compares the two only if they are of one algorithm.
+      // OpenSSL compares key and certificate only if they use the same algorithm, so check that case too.
       if (!x509.checkPrivateKey(createPrivateKey(key))) throw new Error('they are of different algorithms');
     } catch (error) {
-      // Perhaps they are being renewed: then the next start finds both.
+      // The two files may be in the middle of a renewal, so use UNAVAILABLE: a restart may succeed.
       throw new SynodError(
         'UNAVAILABLE',
         `the key in ${named(files, 'key')} does not fit ${ownIn(files)}: ${messageOf(error)}`,
@@ -313,7 +334,7 @@ export class Certificates {
   }
 }
 
-/** A file with its setting. */
+/** Returns a file's path followed by the name of its setting, for error messages. */
 function named(files: CertificateFiles, which: 'ca' | 'cert' | 'key'): string {
   return `${files[which] ?? ''} (${files.section ?? 'tls'}.${which})`;
 }
@@ -346,13 +367,13 @@ function tlsOf({ ca, own }: Loaded): SecureContextOptions {
   return { ca, cert: own?.cert, key: own?.key, minVersion: 'TLSv1.3' };
 }
 
-/** A file may hold hundreds of them, so it is checked only if it has changed. */
+/** Validates a CA file. It may contain hundreds of certificates, so it is checked only if it has changed. */
 function checkAuthorities(pem: Buffer, file: string | undefined, old: Buffer | undefined): void {
   if (file !== undefined && old?.equals(pem) !== true) certificateOf(pem, file);
 }
 
 function certificateOf(pem: Buffer, file: string): X509Certificate {
-  // Perhaps it is being written: then the next start finds it whole.
+  // The file may still be being written, so use UNAVAILABLE: a restart may succeed.
   if (pem.length === 0) throw new SynodError('UNAVAILABLE', `${file} holds no certificate in PEM: it is empty`);
   let first: X509Certificate;
   try {
@@ -382,7 +403,7 @@ function requireFitForTls(cert: Buffer, x509: X509Certificate, file: string): vo
 }
 
 function requireMemberUsages(x509: X509Certificate, file: string): void {
-  // A certificate that names no usages is good for all.
+  // A certificate without the extended key usage extension is valid for every usage.
   const usages = x509.keyUsage as readonly string[] | undefined;
   for (const [name, oid] of Object.entries(MEMBER_USAGES))
     if (usages?.includes(oid) === false)
@@ -403,7 +424,10 @@ function isSame(a: Loaded, b: Loaded): boolean {
   );
 }
 
-/** A key that was handed over in a pipe cannot be read twice: the read would wait without end. */
+/**
+ * Reads a file for a reload. It refuses anything but a regular file, because reading a pipe a second time would block
+ * forever.
+ */
 async function readAgain(file: string): Promise<Buffer> {
   if (!(await fs.stat(file)).isFile()) throw new Error(`${file} is not a file`);
   return fs.readFile(file);

@@ -1,15 +1,20 @@
-/** What can be said of certificates without a handshake: at a start, or where their authority is not known. */
+/** Checks on certificates that need no handshake, for use at startup or when their CA is unknown. */
 import { X509Certificate } from 'node:crypto';
 import type { Log } from '../../base/log.ts';
 
-/** So long before a certificate expires, warnings begin. The alert `SynodCertificateExpires` has the same number. */
+/**
+ * Warnings start this many days before a certificate expires. The alert `SynodCertificateExpires` uses the same number.
+ */
 export const SOON_DAYS = 14;
 
 const BEGIN = /-----BEGIN (?:TRUSTED |X509 )?CERTIFICATE-----/g;
 const PEM = new RegExp(`${BEGIN.source}[^-]+-----END [A-Z0-9 ]+-----`, 'g');
 const SIGNING_KEYS = new Set(['rsa', 'rsa-pss', 'ed25519', 'ed448', 'prime256v1', 'secp384r1', 'secp521r1']);
 
-/** The certificates in a file that can be read. Only PEM counts: `X509Certificate` also reads DER, which TLS ignores. */
+/**
+ * Returns the valid PEM certificates in a file. DER is not accepted, because TLS would ignore it even though
+ * `X509Certificate` can parse it.
+ */
 export function certificatesInPem(file: Buffer): X509Certificate[] {
   return (file.toString('latin1').match(PEM) ?? []).flatMap((text) => {
     try {
@@ -20,12 +25,12 @@ export function certificatesInPem(file: Buffer): X509Certificate[] {
   });
 }
 
-/** In DER, what `openssl x509 -addtrust clientAuth` puts behind a certificate. */
+/** The DER bytes that `openssl x509 -addtrust clientAuth` appends to a certificate. */
 const TRUSTED_FOR_CLIENTS = Buffer.from('300c300a06082b06010505070302', 'hex');
 
 /**
- * The authorities in a file, marked so that each ends a client's chain, as in Go. OpenSSL would go on to a root, which
- * the files of Vault and cert-manager often lack.
+ * Marks each CA in a file as a trust anchor for client certificates, even an intermediate one, as Go does. OpenSSL
+ * would otherwise require the root, which files from Vault and cert-manager often lack.
  */
 export function asAnchors(file: Buffer): string[] {
   return certificatesInPem(file).map(({ raw }) => {
@@ -37,7 +42,10 @@ export function asAnchors(file: Buffer): string[] {
   });
 }
 
-/** How many certificates begin in a file and cannot be read. TLS ignores all that follows the first of them, and does not say so. */
+/**
+ * Counts the certificates in a file that cannot be parsed. TLS silently ignores everything after the first such
+ * certificate.
+ */
 export function countDamaged(file: Buffer): number {
   return (file.toString('latin1').match(BEGIN) ?? []).length - certificatesInPem(file).length;
 }
@@ -54,8 +62,8 @@ export function isValidNow({ validFrom, validTo }: X509Certificate): boolean {
 }
 
 /**
- * When the first certificate in `cert` expires, or an authority above it if that comes sooner: milliseconds since 1970. Of several
- * certificates of one authority, the one that lasts longest counts.
+ * Returns the earliest expiry in the chain of the first certificate in `cert`, in milliseconds since 1970. If a CA has
+ * several certificates, the one that lasts longest counts.
  */
 export function endOfChain(cert: Buffer, ca: Buffer): number {
   const [own, ...intermediates] = certificatesInPem(cert);
@@ -68,12 +76,15 @@ export function endOfChain(cert: Buffer, ca: Buffer): number {
   return own === undefined ? NaN : endOf(own, [...certificatesInPem(ca), ...intermediates]);
 }
 
-/** By its name, and by its key. */
+/** Whether `authority` issued `certificate`, judging by both the issuer name and the signature. */
 export function isSignedBy(certificate: X509Certificate, authority: X509Certificate): boolean {
   return certificate.checkIssued(authority) && certificate.verify(authority.publicKey);
 }
 
-/** Whether signatures lead from the first certificate in `cert` to a root in `ca`, over authorities in either file, valid or not. */
+/**
+ * Whether a chain of signatures leads from the first certificate in `cert` to a root in `ca`. Intermediates may be in
+ * either file, and validity dates are ignored.
+ */
 export function leadsToRoot(cert: Buffer, ca: Buffer): boolean {
   const [own, ...intermediates] = certificatesInPem(cert);
   const trusted = certificatesInPem(ca);
@@ -86,7 +97,10 @@ export function leadsToRoot(cert: Buffer, ca: Buffer): boolean {
 
 const DAY_MS = 86_400_000;
 
-/** Warns now and once a day while a certificate expires soon. `whose`: as in "this member's". Returns a function that ends this. */
+/**
+ * Logs a warning now and once a day if the certificate expires soon. `whose` starts the message, as in "this member's".
+ * Returns a function that stops the warnings.
+ */
 export function warnOfExpiry(
   certificates: { readonly expiresAt: number },
   whose: string,

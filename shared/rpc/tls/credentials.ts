@@ -1,6 +1,6 @@
 /**
- * Credentials that make each connection with the current certificates. The certificate providers of grpc-js do that too, but take no version
- * of TLS, and give nobody the socket before the handshake has ended.
+ * grpc-js credentials that use the current certificates for each new connection. The certificate providers of grpc-js
+ * can do that too, but cannot set the TLS version or expose the socket before the handshake ends.
  */
 import { CallCredentials, ChannelCredentials, experimental } from '@grpc/grpc-js';
 import type { Secure } from './handshake.ts';
@@ -26,7 +26,7 @@ export class RenewedCredentials extends ChannelCredentials {
       ChannelCredentials['_createSecureConnector']
     >
   ): experimental.SecureConnector {
-    // Through a proxy, `target` is the proxy.
+    // With an HTTP proxy, `target` is the proxy, and the real server is in this option.
     const path = options['grpc.http_connect_target']?.replace(/^\w+:\/*/, '') ?? target.path;
     const servername = options['grpc.ssl_target_name_override'] ?? experimental.splitHostPort(path)?.host ?? path;
     return {

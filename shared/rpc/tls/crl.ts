@@ -1,6 +1,6 @@
 /**
- * Reads the serial numbers in a certificate revocation list (RFC 5280, section 5.1). As in etcd, the file is believed:
- * neither its signature nor its dates count, so a list that nobody renews does not shut all clients out.
+ * Reads the serial numbers from a certificate revocation list (RFC 5280, section 5.1). As in etcd, its signature and
+ * dates are not checked, so an expired list does not lock out all clients.
  */
 import { decodeFile } from '../../base/text.ts';
 
@@ -12,9 +12,12 @@ interface Element {
   readonly content: Buffer;
 }
 
-/** In hexadecimal. The file has one list in DER, or any number in PEM. Throws for anything else. */
+/**
+ * Returns the revoked serial numbers in hex. The file must contain one list in DER or any number in PEM; otherwise this
+ * throws.
+ */
 export function serialsInCrl(file: Buffer): string[] {
-  // DER begins with this tag.
+  // A DER file begins with the SEQUENCE tag. Anything else is decoded as text.
   const text = file[0] === SEQUENCE ? file.toString('latin1') : decodeFile(file);
   const lists = [...text.matchAll(PEM)].map(([, base64 = '']) => Buffer.from(base64, 'base64'));
   if (lists.length < text.split('-----BEGIN X509 CRL').length - 1) throw new Error('it is cut off');

@@ -1,19 +1,19 @@
-/** The handshake of a caller. */
+/** The client side of a TLS handshake. */
 import type { Socket } from 'node:net';
 import { connect, createSecureContext } from 'node:tls';
 import type { ConnectionOptions, SecureContext, SecureContextOptions, TLSSocket } from 'node:tls';
 
-/** Makes a connection with TLS of an open one. Rejects if the other side is not the right one. */
+/** Upgrades an open socket to TLS. Rejects if the server is not the expected one. */
 export type Secure = (socket: Socket, servername: string) => Promise<TLSSocket>;
 
-/** For `shakeHands`. Making one parses all certificates, so keep it for all connections with the same certificates. */
+/** Creates a context for `shakeHands`. This parses all certificates, so reuse the context while they stay the same. */
 export function callerContext(options: SecureContextOptions): SecureContext {
   return createSecureContext({ ...options, minVersion: 'TLSv1.3' });
 }
 
 /**
- * TLS 1.3 over an open connection, by default for HTTP/2. Rejects unless the server's certificate is valid. Destroy `socket` to give up.
- * A `secureContext` among the options must come from `callerContext`.
+ * Performs a TLS 1.3 handshake on an open socket, offering HTTP/2 by default. Rejects unless the server's certificate
+ * is valid. Destroy `socket` to abort. If `options` has a `secureContext`, it must come from `callerContext`.
  */
 export function shakeHands(socket: Socket, options: ConnectionOptions): Promise<TLSSocket> {
   return new Promise((resolve, reject) => {

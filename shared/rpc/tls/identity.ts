@@ -1,4 +1,7 @@
-/** The owner of a certificate, by its SPIFFE id, the only URI among its names (SPIFFE X509-SVID, section 2). */
+/**
+ * Identifies the owner of a certificate by its SPIFFE id, which must be its only URI name (SPIFFE X509-SVID, section
+ * 2).
+ */
 import type { Caller } from '../../wire/codec/header.ts';
 import { ID_MAX, memberNumber } from '../../process/config/values.ts';
 
@@ -8,21 +11,24 @@ const CALLERS = [...MEMBERS, 'operator', 'client', 'reader', 'tenant'] as const;
 /** The default of the setting `tls.id`. */
 export const SPIFFE_IDS = 'spiffe://{cluster}/{role}/{id}';
 
-/** Whether a text can be the setting `tls.id`. */
+/** Whether `form` is a valid value for the setting `tls.id`. */
 export function isIdForm(form: string): boolean {
   return (
     /^spiffe:\/\/[^/?#\s]+\/[^?#\s]+$/.test(form) && form.split('{role}').length === 2 && form.split('{id}').length <= 2
   );
 }
 
-/** Reads callers from certificates. */
+/** Parses the SPIFFE id in a certificate into a `Caller`. */
 export class Identities {
   readonly #pattern: RegExp;
   readonly #form: string;
 
-  /** `form`: how ids look, see `SPIFFE_IDS`. Without `{id}`, or with an id that ends before it, a certificate is for all members of a role. */
+  /**
+   * `form` is the template of ids, such as `SPIFFE_IDS`. A certificate whose id has no `{id}` part is valid for all
+   * members of its role.
+   */
   constructor(cluster: string, form: string = SPIFFE_IDS) {
-    // The names of SPIFFE's domains are in lower case.
+    // SPIFFE trust domains are lower case.
     this.#form = form.replace('{cluster}', cluster.toLowerCase());
     const pattern = this.#form
       .replaceAll(/[.*+?^$()|[\]\\]/g, '\\$&')
@@ -32,7 +38,7 @@ export class Identities {
     this.#pattern = new RegExp(`^${pattern}$`);
   }
 
-  /** The caller that a certificate names, or why it names none: `…, not spiffe://a/acceptor/1`. */
+  /** Returns the caller that a certificate identifies, or a string that explains why it identifies none. */
   read(subjectAltName: string | undefined): Caller | string {
     const uris = namesIn(subjectAltName ?? '').flatMap(({ kind, value }) => (kind === 'URI' ? [value] : []));
     const [uri] = uris;
@@ -52,13 +58,13 @@ export function isMember(role: Caller['role']): role is (typeof MEMBERS)[number]
   return (MEMBERS as readonly string[]).includes(role);
 }
 
-/** `3`, or the name of a pod that ends in its number. */
+/** Parses a member id, given as a number such as `3` or as a pod name that ends in one. */
 function numberOf(given: string): number | undefined {
   if (!/^[1-9]\d{0,4}$/.test(given)) return memberNumber(given);
   return Number(given) <= ID_MAX ? Number(given) : undefined;
 }
 
-/** Node writes names as `DNS:a, URI:b`, and in quotes those that could be mistaken for more than one. */
+/** Parses Node's `subjectaltname` string, such as `DNS:a, URI:b`. Node quotes a name that contains a comma. */
 export function namesIn(subjectAltName: string): { readonly kind: string; readonly value: string }[] {
   const names = subjectAltName.match(/(?:[^,"]|"(?:[^"\\]|\\.)*")+/g) ?? [];
   return names.map((name) => {

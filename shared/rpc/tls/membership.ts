@@ -1,6 +1,6 @@
 /**
- * Certificates in the place of the cluster's secret: they say which member, or which person, calls. Members have ports of their own, at which
- * nobody else gets a connection.
+ * Authentication with TLS certificates, which identify each member or user. Members connect to a separate port, which
+ * refuses everyone else.
  */
 import type { X509Certificate } from 'node:crypto';
 import type { PeerCertificate, TLSSocket, TlsOptions } from 'node:tls';
@@ -21,7 +21,7 @@ import { Certificates } from './certificates.ts';
 import { warnOfExpiry } from './chain.ts';
 import { Identities, isMember } from './identity.ts';
 
-/** The port for members is this much above the one for clients. */
+/** The offset of the port for members from the port for clients. */
 export const MEMBERS_PORT = 300;
 
 /** The settings of a role that concern TLS. */
@@ -34,14 +34,14 @@ export interface TlsConfig {
   readonly 'tls.id': string;
 }
 
-/** The caller at the other end of a connection, or why it is not known. */
+/** The authenticated caller of a connection, or the reason why it could not be authenticated. */
 export type Known = { readonly caller: Caller } | { readonly unknown: string };
 
 export const SHOWED_NONE = 'it showed no certificate';
-/** What OpenSSL says of a certificate from an authority that it does not know. */
+/** OpenSSL's error codes for a certificate from an untrusted CA. */
 const FOREIGN = /^(UNABLE_TO_(VERIFY_LEAF_SIGNATURE|GET_ISSUER_CERT_LOCALLY)|SELF_SIGNED_CERT_IN_CHAIN)$/;
 
-/** Whether a role is to use TLS. Throws INVALID_ARGUMENT where only some of its files are named. */
+/** Whether the settings turn TLS on. Throws INVALID_ARGUMENT if only some of the required files are set. */
 export function usesTls(config: Partial<TlsConfig>): config is TlsConfig {
   const files = (['tls.cert', 'tls.key', 'tls.ca'] as const).filter((name) => config[name] !== undefined);
   if (files.length === 3) return true;
@@ -58,11 +58,16 @@ export class TlsMembership implements Membership {
   readonly #self: Header;
   readonly #mayBeAnybody: boolean;
   readonly #log: Log;
-  /** Connections whose refusal is in the log. Those by HTTP are checked at each request. */
+  /**
+   * Connections whose refusal has been logged. HTTP connections are checked on every request, but should be logged only
+   * once.
+   */
   readonly #logged = new WeakSet<TLSSocket>();
   readonly #stopWarning: () => void;
 
-  /** `onRenewed`: there are new certificates for new connections. Throws FAILED_PRECONDITION if the files cannot be used. */
+  /**
+   * `onRenewed` is called when new certificates have been loaded. Throws FAILED_PRECONDITION if the files are unusable.
+   */
   constructor(config: TlsConfig, { self, log, onRenewed }: { self: Header; log: Log; onRenewed: () => void }) {
     this.#self = self;
     this.#log = log;
@@ -143,7 +148,8 @@ export class TlsMembership implements Membership {
       minVersion: 'TLSv1.3',
       ...FULL_HANDSHAKES,
       requestCert: true,
-      // So that we can say what is wrong with a certificate: a client hears it in the answer to its call.
+      // Complete the handshake even with a bad certificate, so that the client can be told what is wrong in the status
+      // of its call.
       rejectUnauthorized: false,
     };
   }
@@ -154,7 +160,7 @@ export class TlsMembership implements Membership {
     return 'unknown' in known ? known : { unknown: `its certificate, of ${known.caller.name}, is revoked` };
   }
 
-  /** At the port of members. Throws for everybody else. */
+  /** Identifies the peer at the port for members. Throws unless it is a member. */
   #member(socket: TLSSocket): Known {
     const known = this.#known(socket);
     if ('unknown' in known) throw new Error(known.unknown);
@@ -164,13 +170,14 @@ export class TlsMembership implements Membership {
     );
   }
 
-  /** At the port of clients. */
+  /** Identifies the peer at the port for clients, and logs a refused certificate. */
   #client(socket: TLSSocket): Known {
     const known = this.#knownAsClient(socket);
-    // Probes show none.
+    // A missing certificate is not logged, because health probes never have one.
     if ('caller' in known || known.unknown === SHOWED_NONE || this.#logged.has(socket)) return known;
     this.#logged.add(socket);
-    // Lines are limited by their message, and unauthenticated clients must not hide the use of a stolen key.
+    // Use two different messages, because the logger rate-limits per message. A flood of invalid certificates then
+    // cannot hide the use of a stolen key.
     const whose = socket.authorized ? 'a certificate of a trusted authority' : 'a certificate that is not valid';
     this.#log.warn({ peer: peerOf(socket), why: known.unknown }, `${whose} was refused at a port for clients`);
     return known;
@@ -202,7 +209,9 @@ export class TlsMembership implements Membership {
     return `it is of ${caller.name}, and this is ${role} ${id}`;
   }
 
-  /** Members are known by their ids, wherever they run. */
+  /**
+   * Checks that a server's certificate belongs to the expected member. Only the role and id count, not the host name.
+   */
   #checkMember(
     { subjectaltname }: { readonly subjectaltname?: string },
     role: MemberRole,
@@ -215,7 +224,7 @@ export class TlsMembership implements Membership {
   }
 }
 
-/** For a call whose `identity` is a `Known`. Throws PERMISSION_DENIED if it may not be made. */
+/** Authorizes a call whose `identity` is a `PeerIdentity`. Throws PERMISSION_DENIED if the call is not allowed. */
 export function admitKnown({ path, identity }: CallHead, rights: Rights): Caller | undefined {
   if (isOpen(path)) return undefined;
   const known = identity as Known;
@@ -223,12 +232,15 @@ export function admitKnown({ path, identity }: CallHead, rights: Rights): Caller
   throw new SynodError('PERMISSION_DENIED', `the caller is unknown: ${known.unknown}; ${allowedText(path, rights)}`);
 }
 
-/** The owner of the certificate that the other side has shown, by its SPIFFE id. */
+/** Identifies the peer by the SPIFFE id in its certificate. */
 export function knownAt(socket: TLSSocket, identities: Identities): Known {
   return knownBy(socket, ({ subjectaltname }) => identities.read(subjectaltname));
 }
 
-/** `read` returns the owner of a valid certificate, or why it has none. */
+/**
+ * Checks that the peer's certificate is valid, and then calls `read`, which returns its owner or the reason why it has
+ * none.
+ */
 export function knownBy(socket: TLSSocket, read: (certificate: PeerCertificate) => Caller | string): Known {
   if (!hasCertificate(socket)) return { unknown: SHOWED_NONE };
   if (!socket.authorized) {
@@ -237,20 +249,21 @@ export function knownBy(socket: TLSSocket, read: (certificate: PeerCertificate) 
     return { unknown: `its certificate is not valid here: ${code}${advice}` };
   }
   const certificate = socket.getPeerCertificate();
-  // An HTTP connection is checked at each request, and may outlive the certificate.
+  // Check the expiry again, because an HTTP connection is checked on every request and may outlive its certificate.
   if (Date.parse(certificate.valid_to) <= Date.now()) return { unknown: 'its certificate has expired' };
   const caller = read(certificate);
   return typeof caller === 'string' ? { unknown: `its certificate names nobody: ${caller}` } : { caller };
 }
 
 /**
- * `getPeerX509Certificate` never frees the rest of the chain, which an unauthenticated client chooses. So the result of
- * the check answers where it can.
+ * Whether the peer presented a certificate. This avoids `getPeerX509Certificate` where possible, because that leaks the
+ * rest of the chain, which an unauthenticated client controls.
  */
 function hasCertificate(socket: TLSSocket): boolean {
   // Without a certificate, only a resumed session would count as authorized, and none is resumed (`FULL_HANDSHAKES`).
   if (socket.authorized) return Object.keys(socket.getPeerCertificate()).length > 0;
-  // Node says this of no certificate, and of one that is signed by an authority of ours whose root is missing.
+  // This code is ambiguous: Node reports it both for a missing certificate and for one from a trusted intermediate CA
+  // whose root is missing.
   if (String(socket.authorizationError) !== 'UNABLE_TO_GET_ISSUER_CERT') return true;
   return socket.getPeerX509Certificate() !== undefined;
 }

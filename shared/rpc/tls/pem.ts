@@ -1,18 +1,21 @@
-/** PEM files, as people save and join them. */
+/** Normalizes PEM files that were edited or concatenated by hand. */
 import { SynodError, messageOf } from '../../base/errors.ts';
 import { decodeFile } from '../../base/text.ts';
 
-/** Where a file without a last newline was joined to the next. */
+/**
+ * Matches an END line that runs into the next block, as when a file without a final newline was concatenated with
+ * another.
+ */
 const UNENDED = /-----END [A-Z0-9 ]+-----(?=[^\r\n])/g;
 
 /**
- * The text of a PEM file, with nothing around the boundaries of its blocks: OpenSSL would skip such a block, and not say
- * so. Throws FAILED_PRECONDITION, which begins with `name`, for what is no text.
+ * Returns the text of a PEM file with each BEGIN and END marker alone on its line. OpenSSL silently skips a block
+ * otherwise. Throws FAILED_PRECONDITION, with `name` in the message, if the file is not text.
  */
 export function pemText(bytes: Uint8Array, name: string): string {
   try {
     const lines = decodeFile(bytes).replaceAll(UNENDED, '$&\n').split('\n');
-    // That includes CR, and the byte-order marks of joined files.
+    // `trim` also removes carriage returns, and the byte order marks of concatenated files.
     return lines.map((line) => line.trim()).join('\n');
   } catch (error) {
     throw new SynodError(

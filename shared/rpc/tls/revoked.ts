@@ -1,20 +1,23 @@
 /**
- * Revoked certificates. They are listed in the file of their authority, in lines that other readers of PEM skip (RFC 7468, section 2). So the
- * list reaches everybody who has that file, and has no date after which it stops a cluster.
+ * Synod's revocation list: `Revoked:` lines in the CA file, which other PEM parsers skip (RFC 7468, section 2). The
+ * list thus reaches everyone who has that file, and unlike a CRL it has no expiry date that could stop a cluster.
  */
 import type { X509Certificate } from 'node:crypto';
 import { SynodError } from '../../base/errors.ts';
 import { namesIn } from './identity.ts';
 
-/** What a list can name, as `PeerCertificate` has it. */
+/** The fields of a certificate by which it can be revoked, named as in `PeerCertificate`. */
 export interface Shown {
   readonly subjectaltname?: string | undefined;
-  /** Hexadecimal. */
+  /** The serial number in hex. */
   readonly serialNumber: string;
 }
 
 const LINE = /^Revoked: +(?:(?<id>spiffe:\/\/[a-z0-9._-]+(?:\/[\w.-]+)+)|serial +(?<serial>[\dA-Fa-f][\dA-Fa-f:]*))$/;
-/** Also what was only meant to be such a line. A line of a certificate has no colon or space. */
+/**
+ * Matches any line that looks like an attempted revocation, to catch typos. Base64 lines never match, because they have
+ * no colon or space.
+ */
 const MEANT = /^revoke\w*[:\s]/i;
 
 /** The line that revokes all certificates with this SPIFFE id. */
@@ -30,7 +33,9 @@ export function serialLine(serial: string): string {
     .replace(/^0+(?=.)/, '')}`;
 }
 
-/** The list in the text of a file, in the form of `idLine` and `serialLine`. Malformed lines are skipped. */
+/**
+ * Returns the revocations in a file's text, normalized as by `idLine` and `serialLine`. Malformed lines are skipped.
+ */
 export function soundLines(text: string): string[] {
   return linesOf(text).flatMap((line) => {
     const { id, serial } = LINE.exec(line)?.groups ?? {};
@@ -39,7 +44,7 @@ export function soundLines(text: string): string[] {
   });
 }
 
-/** The same, but it throws FAILED_PRECONDITION for a malformed line. */
+/** Returns the revocations in a file's text. Throws FAILED_PRECONDITION for a malformed line. */
 export function revokedIn(text: string, file: string): string[] {
   const at = linesOf(text).findIndex((line) => MEANT.test(line) && !LINE.test(line));
   if (at < 0) return soundLines(text);
@@ -49,7 +54,10 @@ export function revokedIn(text: string, file: string): string[] {
   );
 }
 
-/** Without the byte order mark that editors on Windows put first, also in joined files. Read as UTF-8, it counts as white space. */
+/**
+ * Splits text into trimmed lines, without the byte order marks that Windows editors add. The pattern is for text read
+ * as Latin-1; in UTF-8, `trim` removes them.
+ */
 function linesOf(text: string): string[] {
   return text.split('\n').map((line) => line.replace(/^\xEF\xBB\xBF/, '').trim());
 }

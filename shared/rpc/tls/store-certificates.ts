@@ -1,6 +1,6 @@
 /**
- * The certificates that etcd's users already have, at the ports of stores. Whatever such a certificate says, its owner
- * is at most a client: never an operator or a member. Its common name is at most a user of the store.
+ * Lets the ports of stores use the certificates that etcd users already have. Such a certificate never makes its owner
+ * an operator or a member, only a client. Its common name can select a user of the store.
  */
 import type { PeerCertificate, TLSSocket, TlsOptions } from 'node:tls';
 import type { Log } from '../../base/log.ts';
@@ -20,8 +20,11 @@ import { admitKnown, knownBy, SHOWED_NONE } from './membership.ts';
 import type { Known } from './membership.ts';
 
 /**
- * `certificate`: each client shows one, whose common name is its user. `trusted`: the same, but it names no user.
- * `anybody`: as the first, but a client need not show one.
+ * The values of `etcd.clients`:
+ *
+ * - `certificate`: a client certificate is required, and its common name is the user.
+ * - `trusted`: a client certificate is required, but does not select a user.
+ * - `anybody`: like `certificate`, but the certificate is optional.
  */
 export const STORE_CLIENTS = ['certificate', 'trusted', 'anybody'] as const;
 
@@ -33,7 +36,10 @@ export interface StoreTlsConfig {
   readonly 'etcd.clients'?: (typeof STORE_CLIENTS)[number] | undefined;
 }
 
-/** The client whose user is the common name of a certificate. Of several, Go takes the last. */
+/**
+ * Returns the client whose user name is the certificate's common name. If there are several, the last one counts, as in
+ * Go.
+ */
 export function clientNamedIn(subject: PeerCertificate['subject'] | undefined): Caller {
   const user = [subject?.CN ?? ''].flat().at(-1) ?? '';
   return user === '' ? ANONYMOUS : { role: 'client', id: undefined, name: `client ${user}` };
@@ -46,7 +52,7 @@ export class StoreCertificates {
   readonly #certificates: Certificates;
   readonly #stopWarning: () => void;
 
-  /** Throws as `Certificates` does. */
+  /** Throws the same errors as the constructor of `Certificates`. */
   constructor(config: StoreTlsConfig, identities: Identities | undefined, log: Log, onRenewed: () => void) {
     const { 'etcd.cert': cert, 'etcd.key': key, 'etcd.ca': ca, 'etcd.crl': crl } = config;
     this.#config = config;
@@ -84,9 +90,9 @@ export class StoreCertificates {
   #tls(): TlsOptions {
     const { own, ca } = this.#certificates;
     const server = { cert: own?.cert, key: own?.key, ...FULL_HANDSHAKES };
-    // Without `etcd.ca`, Node would trust the public authorities.
+    // Without `etcd.ca`, request no client certificate, because it would be verified against the public CAs.
     if (this.#config['etcd.ca'] === undefined) return server;
-    // The handshake goes on with any certificate, so that the client hears what is wrong with it.
+    // Complete the handshake even with a bad certificate, so that the client can be told what is wrong with it.
     return { ...server, ca: asAnchors(ca), requestCert: true, rejectUnauthorized: false };
   }
 
@@ -102,7 +108,8 @@ export class StoreCertificates {
   #known(socket: TLSSocket): Known {
     if (this.#config['etcd.ca'] === undefined) return { unknown: SHOWED_NONE };
     const known = knownBy(socket, ({ subject, subjectaltname }) => {
-      // `etcd.ca` may hold the cluster's own authority, whose readers must not become writers, nor its tenants clients of all stores.
+      // `etcd.ca` may include the cluster's own CA. Keep the restricted roles of its certificates, so that a reader
+      // cannot write and a tenant cannot use every store.
       const own = this.#identities?.read(subjectaltname);
       if (typeof own === 'object' && (own.role === 'reader' || own.role === 'tenant')) return own;
       return this.#config['etcd.clients'] === 'trusted' ? ANONYMOUS : clientNamedIn(subject);

@@ -1,6 +1,7 @@
 /**
- * Who is let in at the port of a private store. A tenant has a certificate of the cluster that names its store, `tenant/STORE.USER`, or one
- * from the store's own authority. Either makes it a client of that store, and is refused at every other port.
+ * Authentication at the port of a private store. A tenant has either a cluster certificate that names the store
+ * (`tenant/STORE.USER`) or a certificate from the store's own CA. Both make it a client of that store, and both are
+ * refused at every other port.
  */
 import { X509Certificate } from 'node:crypto';
 import type { DetailedPeerCertificate, TLSSocket } from 'node:tls';
@@ -12,22 +13,29 @@ import { knownBy } from './membership.ts';
 import type { Known } from './membership.ts';
 import { clientNamedIn } from './store-certificates.ts';
 
-/** Node names a root as its own issuer, so a chain has no end of its own. */
+/**
+ * Maximum length of a chain that is walked. Node lists a root as its own issuer, so the walk would not end otherwise.
+ */
 const CHAIN_MAX = 8;
 
 export interface PrivateStore {
   readonly name: string;
-  /** Its own authorities as they are now, in PEM. With them, no other client is let in but the cluster's operators. */
+  /**
+   * Returns the store's own CAs in PEM, if it has any. If so, the cluster's ordinary clients are refused; its operators
+   * are still allowed.
+   */
   readonly ca: () => string | undefined;
 }
 
-/** The TLS of the cluster's own port for clients. */
+/** The TLS settings of the cluster's own port for clients. */
 export interface ClusterTls {
   readonly secured: SecuredServer;
   readonly identities: Identities;
 }
 
-/** `usual` is the TLS of the stores that are not private. */
+/**
+ * Returns the TLS settings for a private store's port. `usual` holds the settings of the stores that are not private.
+ */
 export function securePrivately(
   usual: SecuredServer,
   store: PrivateStore,
@@ -36,7 +44,8 @@ export function securePrivately(
   const identify = (socket: TLSSocket): Known => {
     const ca = store.ca();
     const hasAuthority = ca !== undefined;
-    // The store's authority may be that of the cluster, whose other tenants must not pass for clients.
+    // Check for a tenant certificate first. The store's CA may be the cluster's CA, and tenants of other stores must
+    // not be accepted as its clients.
     const named = cluster?.identities.read(socket.getPeerCertificate().subjectaltname);
     const isTenant = typeof named === 'object' && named.role === 'tenant';
     if (hasAuthority && !isTenant && isSignedBy(socket, ca))
@@ -59,7 +68,10 @@ export function securePrivately(
   };
 }
 
-/** TLS at this port also trusts the cluster's authority, and does not say which of the two a chain has ended in. */
+/**
+ * Whether the peer's chain leads to one of the CAs in `ca`. The port trusts the cluster's CA too, and TLS does not
+ * report which CA verified the chain.
+ */
 function isSignedBy(socket: TLSSocket, ca: string): boolean {
   if (!socket.authorized) return false;
   const authorities = certificatesInPem(Buffer.from(ca));

@@ -1,28 +1,34 @@
-/** A handshake of this process with itself, in memory. Node has no other way to learn all that TLS will object to in a certificate. */
+/**
+ * Tests a certificate with an in-memory TLS handshake of this process with itself. Node offers no other way to run all
+ * of OpenSSL's checks.
+ */
 import { Duplex } from 'node:stream';
 import { connect, createServer } from 'node:tls';
 import type { SecureContextOptions, TLSSocket } from 'node:tls';
 import { messageOf } from '../../base/errors.ts';
 import { CERTIFICATES_BYTES_MAX } from '../server/handshakes.ts';
 
-/** As what a process shows its certificate. A member is both server and client. */
+/** The side of a connection on which a process presents its certificate. A member is both server and client. */
 export type Use = 'member' | 'client' | 'server';
 
 const TRIAL_MS = 4_000;
-/** The one fault that says nothing about the certificate. */
+/** The result of a trial that timed out. Unlike other failures, it says nothing about the certificate. */
 export const TOO_SLOW = `it does not end within ${TRIAL_MS} ms, and is tried again`;
-/** Signatures differ by some bytes from one handshake to the next. */
+/** A margin for the size check, because signatures vary by a few bytes between handshakes. */
 const SPARE_BYTES = 8;
 
 interface Outcome {
-  /** What each side has against the certificate of the other. */
+  /** The verification error of the client side and of the server side, if any. */
   readonly ofClient: string | undefined;
   readonly ofServer: string | undefined;
-  /** What the client sent after the server's hello. */
+  /** The number of bytes that the client sent after the ServerHello. */
   readonly bytes: number;
 }
 
-/** Why no connection can be made with these options. Without the certificate's authority among them, the verdicts on it say nothing. */
+/**
+ * Runs a trial handshake, and returns why it fails, or undefined. If `hasAuthority` is false, `tls.ca` lacks the
+ * certificate's CA, so verification errors are ignored.
+ */
 export async function faultInHandshake(
   tls: SecureContextOptions,
   use: Use,
@@ -35,7 +41,7 @@ export async function faultInHandshake(
     return messageOf(error);
   }
   const { ofClient, ofServer, bytes } = outcome;
-  // The text leaves out the size, which varies: a reason is logged only when it comes twice.
+  // The message omits the actual size, which varies, because an error is logged only when the same text occurs twice.
   if (use !== 'server' && bytes + SPARE_BYTES > CERTIFICATES_BYTES_MAX)
     return `the chain does not fit into the members' fixed limit of ${CERTIFICATES_BYTES_MAX} bytes: use a shorter chain`;
   if (!hasAuthority) return undefined;
@@ -72,13 +78,16 @@ async function shakeHands(tls: SecureContextOptions): Promise<Outcome> {
     });
   } finally {
     clearTimeout(timer);
-    // The sockets of TLS end with these.
+    // Destroying these streams also closes the TLS sockets on top of them.
     near.destroy();
     far.destroy();
   }
 }
 
-/** Bytes arrive in a later tick, as from a network: TLS is not called from within itself, and other work gets in between. */
+/**
+ * Returns a stream that passes its writes to `receive` in a later tick, as a network would. This avoids reentering TLS,
+ * and lets other work run in between.
+ */
 function writingTo(receive: (chunk: Buffer) => void): Duplex {
   return new Duplex({
     read: () => undefined,
@@ -91,7 +100,7 @@ function writingTo(receive: (chunk: Buffer) => void): Duplex {
 
 function objectionOf(socket: TLSSocket): string | undefined {
   if (socket.authorized) return undefined;
-  // The code is UNSPECIFIED for many causes. Only the handle, which Node does not document, has the words of OpenSSL.
+  // The code is UNSPECIFIED for many causes, so add OpenSSL's own message from Node's undocumented handle.
   const { _handle: handle } = socket as unknown as { readonly _handle?: { verifyError?: () => Error | null } | null };
   return `${String(socket.authorizationError)} (${handle?.verifyError?.()?.message ?? 'no details'})`;
 }
