@@ -1,4 +1,4 @@
-/** Decides what one caller may do in a store. While login is off, everybody may do everything. */
+/** Permission checks for one caller of a store. While authentication is off, every check passes. */
 import { compareBytes } from '../base/batch.ts';
 import { Permission_Type } from '../wire/gen-store/etcd/auth.ts';
 import type { DeleteRangeRequest, PutRequest, TxnRequest } from '../wire/gen-store/etcd/rpc.ts';
@@ -12,7 +12,7 @@ import type { Users } from './users.ts';
 
 export interface Caller {
   readonly user: string;
-  /** The revision of users and roles at which the caller was identified; 0 for an anonymous caller. */
+  /** The auth revision (`Users.revision`) at which the caller was authenticated. 0 for an anonymous caller. */
   readonly revision: number;
 }
 
@@ -20,7 +20,7 @@ export const ANONYMOUS: Caller = { user: '', revision: 0 };
 
 const ONE_KEY = new Uint8Array(0);
 
-/** Every method throws a Refusal if the caller lacks the right. */
+/** Every method throws a Refusal if the caller lacks the permission. */
 export class Access {
   readonly #users: Users;
   readonly #leases: Leases;
@@ -36,18 +36,21 @@ export class Access {
     this.#require(key, rangeEnd, Permission_Type.READ);
   }
 
-  /** Any user passes, but an anonymous caller does not. */
+  /** Requires an authenticated user, with any permissions. */
   identify(): void {
     if (this.#users.isOn && this.#caller.revision === 0) throw new Refusal('user name is empty');
   }
 
-  /** The caller's login must not have ended while the request was on its way to the log. */
+  /**
+   * Refuses the request if the caller's login was invalidated, for example by a password change, before the request
+   * reached the log.
+   */
   requireLogin(loginRevision: number): void {
     if (this.#users.isOn && !this.#users.isLoggedIn(this.#caller.user, loginRevision))
       throw new Refusal('revision of auth store is old');
   }
 
-  /** For everything that only root may do. */
+  /** Requires the role `root`. */
   manage(): void {
     if (!this.#users.isOn) return;
     if (this.#caller.user === '') throw new Refusal('user name is empty');
@@ -56,20 +59,23 @@ export class Access {
     if (!user.roles.includes(ROOT)) throw new Refusal('permission denied');
   }
 
-  /** Root sees all users and roles. Other users see themselves, and the roles that they have. */
+  /**
+   * Checks that the caller may view this user or role. Root may view all; other users only themselves and their own
+   * roles.
+   */
   see({ user = '', role = '' }: { readonly user?: string; readonly role?: string }): void {
     const self = this.#caller.user;
     const isOwn = user === self || this.#users.user(self)?.roles.includes(role) === true;
     if (self === '' || !isOwn) this.manage();
   }
 
-  /** A user sees a lease only if it may read every key of that lease. */
+  /** A user may view a lease only if they may read every key attached to it. */
   seeLease(id: bigint): void {
     this.identify();
     this.#requireKeysOf(id, Permission_Type.READ);
   }
 
-  /** Whoever renews or revokes a lease, or attaches a key to it, must be allowed to write all its keys. */
+  /** Renewing or revoking a lease, or attaching a key to it, requires write permission on all its keys. */
   useLease(id: bigint): void {
     this.#requireKeysOf(id, Permission_Type.WRITE);
   }
@@ -91,7 +97,7 @@ export class Access {
     if (prevKv) this.read(key, rangeEnd);
   }
 
-  /** A transaction needs the rights for both of its branches. */
+  /** A transaction needs the permissions for both of its branches, whichever is taken. */
   txn({ compare, success, failure }: TxnRequest): void {
     if (!this.#users.isOn) return;
     for (const { key, rangeEnd } of compare) this.read(key, rangeEnd);
@@ -108,7 +114,10 @@ export class Access {
       throw new Refusal('permission denied');
   }
 
-  /** A lease may have a million keys, so this looks only at the first key after each range that the caller is allowed. */
+  /**
+   * Requires a permission on every key of a lease. A lease may have a million keys, so this skips to the first key
+   * after each permitted range instead of checking each one.
+   */
   #requireKeysOf(id: bigint, type: Permission_Type): void {
     if (!this.#users.isOn || this.#users.user(this.#caller.user)?.roles.includes(ROOT) === true) return;
     for (let text = this.#leases.firstKeyFrom(id, ''); text !== undefined;) {

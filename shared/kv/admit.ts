@@ -1,4 +1,4 @@
-/** Who may ask for which change, and which changes a full store refuses. */
+/** Checks each change against the caller's permissions and the store's NOSPACE alarm. */
 import { AlarmRequest_AlarmAction } from '../wire/gen-store/etcd/rpc.ts';
 import type { RequestOp, TxnRequest } from '../wire/gen-store/etcd/rpc.ts';
 import type { Access } from './access.ts';
@@ -6,7 +6,10 @@ import type { Change } from './command.ts';
 import { Refusal } from './errors.ts';
 import type { StoreState } from './state.ts';
 
-/** Throws a Refusal if the change must not run. It only reads, so a learner can also ask before it proposes the change. */
+/**
+ * Throws a Refusal if the change is not allowed. This modifies nothing, so a learner can also call it before proposing
+ * the change.
+ */
 export function admit({ members }: StoreState, change: Change, access: Access): void {
   let grows = false;
   switch (change.$case) {
@@ -36,7 +39,7 @@ export function admit({ members }: StoreState, change: Change, access: Access): 
       if (change.value.action === AlarmRequest_AlarmAction.GET) access.identify();
       else access.manage();
       break;
-    // Learners ask for these on their own behalf, or have checked the caller themselves.
+    // These need no check here: a learner proposes them on its own behalf, or has already checked the caller.
     case 'login':
     case 'noSpace':
     case 'begin':
@@ -52,7 +55,10 @@ export function admit({ members }: StoreState, change: Change, access: Access): 
   if (grows && members.isFull) throw new Refusal('mvcc: database space exceeded');
 }
 
-/** Unlike etcd, this also looks into inner transactions, through which a full store could otherwise be filled further. */
+/**
+ * Whether a transaction contains a put. Unlike etcd, this includes nested transactions, which could otherwise keep
+ * filling a full store.
+ */
 function mayPut({ success, failure }: TxnRequest): boolean {
   return success.some(isPutting) || failure.some(isPutting);
 }

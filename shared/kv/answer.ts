@@ -1,7 +1,7 @@
 /**
- * Encodes the answers of the KV service, reading keys and values from the history. Each list of keys is first measured from the
- * index. A short answer is then written at once, and a long one piece by piece while the client takes it. That works because a
- * protobuf message is the sum of its fields.
+ * Encodes the responses of the KV service, reading keys and values from the history. The encoded size of each list of
+ * keys is first computed from the index. A short response is then encoded at once, and a long one piece by piece as the
+ * client reads it. That works because a protobuf message is just the concatenation of its fields.
  */
 import { putPart } from '../base/bytes.ts';
 import { ByteWriter } from '../machine/bytes.ts';
@@ -16,14 +16,17 @@ import type { Found, Pages, Reader } from './reader.ts';
 import type { Steps } from './steps.ts';
 import type { Branch, Operation } from './txn.ts';
 
-/** A short answer, and one piece of a long one, has about this many bytes at most, and this many keys. */
+/** The approximate size limit of a short response, and of one piece of a long response. */
 export const PIECE = { bytes: 256 * 1024, keys: 2_000 };
-/** gRPC's clients take no longer message. */
+/** The largest message that gRPC clients accept. */
 const MESSAGE_BYTES_MAX = 2 ** 31 - 1;
-/** An answer remembers this many keys from measuring them. The keys of a longer list are looked up again. */
+/**
+ * Maximum number of keys that a response caches while it computes its size. A longer list is read from the index a
+ * second time.
+ */
 const REMEMBERED_KEYS_MAX = 4_000;
 
-/** The tags of the fields of etcd's responses. */
+/** The protobuf tags of the fields in etcd's responses. */
 const TAG = {
   header: 0x0a,
   revision: 0x18,
@@ -35,10 +38,10 @@ const TAG = {
   rangeStream: { response: 0x0a },
 };
 
-/** How the keys of a list are written. */
+/** How to encode the keys of one list in a response. */
 export interface Form {
   readonly reader: Reader;
-  /** The tag of the list in its message. */
+  /** The protobuf tag of the repeated field that holds the list. */
   readonly tag: number;
   readonly keysOnly: boolean;
 }
@@ -49,10 +52,13 @@ interface List extends Form {
   readonly pages: Iterable<readonly Found[]>;
 }
 
-/** The fields of a message. */
+/** The fields of a message, each either already encoded or a list of keys that is encoded later. */
 export type Fields = (Uint8Array | List)[];
 
-/** An answer that is read while it is sent. `pieces` yields undefined where it is time for a pause. */
+/**
+ * A response that is read from the store while it is being sent. `pieces` yields undefined when the consumer should let
+ * other work run.
+ */
 export class LongAnswer {
   readonly length: number;
   readonly pieces: Iterator<Uint8Array | undefined, unknown>;
@@ -63,7 +69,10 @@ export class LongAnswer {
   }
 }
 
-/** Builds one answer. Its methods return the fields that follow the header. A reader stands right before the operation. */
+/**
+ * Builds one response. Each method returns the fields that follow the header, and takes a reader of the state just
+ * before the operation.
+ */
 export class Answer {
   readonly #hold: Hold | undefined;
   #keys = 0;
@@ -96,7 +105,7 @@ export class Answer {
     const fields: Fields = succeeded ? [numberField(TAG.txn.succeeded, 1)] : [];
     for (const operation of operations) {
       if (operation.request === undefined) continue;
-      // The header of an operation has only the revision, and that of an inner transaction is empty.
+      // As in etcd, an operation's header contains only the revision, and a nested transaction's header is empty.
       const revision = reader.place.revision - Number(operation.after === 0);
       const header = nest(TAG.header, operation.inner === undefined ? [numberField(TAG.revision, revision)] : []);
       const response = [...header, ...(yield* this.#operation(reader, operation))];
@@ -105,7 +114,10 @@ export class Answer {
     return fields;
   }
 
-  /** `header` is the encoded first field. An answer of more than `shortBytes` is returned as a `LongAnswer`. */
+  /**
+   * Returns the complete response, with the encoded field `header` first. A response of more than `shortBytes`, or with
+   * many keys, is returned as a `LongAnswer`.
+   */
   finish(header: Uint8Array, fields: Fields, shortBytes = PIECE.bytes): Buffer | LongAnswer {
     const length = header.length + lengthOf(fields);
     if (length > MESSAGE_BYTES_MAX) throw new Refusal('request is too large');
@@ -128,7 +140,10 @@ export class Answer {
     return yield* this.range(past || reader, range);
   }
 
-  /** A sorted list is in memory anyway, so it is remembered whatever its length. */
+  /**
+   * Computes the encoded length of a list of keys. A sorted list (`isInMemory`) is cached whatever its length, because
+   * it is in memory anyway.
+   */
   *#measure<Result>(form: Form, walk: () => Pages<Result>, isInMemory: boolean): Steps<[List, Result]> {
     let remembered: Found[] | undefined = [];
     let length = 0;
@@ -145,7 +160,10 @@ export class Answer {
   }
 }
 
-/** The answer to a range as `RangeStreamResponse`s, with undefined where it is time for a pause. */
+/**
+ * Encodes the result of a range as a series of `RangeStreamResponse` messages. Yields undefined when the consumer
+ * should let other work run.
+ */
 export function* streamRange(
   reader: Reader,
   request: RangeRequest,
@@ -153,7 +171,7 @@ export function* streamRange(
 ): Generator<Buffer | undefined, void> {
   const pieces = encodeList({ reader, tag: TAG.range.kvs, keysOnly: request.keysOnly }, select(reader, request));
   const response = (fields: Uint8Array[]): Buffer => Buffer.concat(nest(TAG.rangeStream.response, fields));
-  // One piece is held back, because the last one carries the header and the count.
+  // Hold back one piece, because the last message must also carry the header and the count.
   let held: Uint8Array[] = [];
   let step = pieces.next();
   for (; step.done !== true; step = pieces.next()) {
@@ -163,7 +181,10 @@ export function* streamRange(
   yield response([header, ...held, encodeSummary(step.value)]);
 }
 
-/** Cuts the keys of a walk into pieces of a size that is read without a pause, and yields undefined where the walk pauses. */
+/**
+ * Regroups pages of keys into pieces of at most about `PIECE`. Yields undefined after each page, so that the consumer
+ * can pause.
+ */
 export function* inPieces<Result>(
   pages: Iterator<readonly Found[], Result>,
   keysOnly: boolean,
@@ -223,7 +244,7 @@ function numberField(tag: number, number: number): Uint8Array {
   return new ByteWriter(12).varint(tag).varint(number).done();
 }
 
-/** Makes a message one field of another message. */
+/** Prefixes a message with a tag and its length, to embed it in another message. */
 function nest<Field extends Fields[number]>(tag: number, message: Field[]): (Field | Uint8Array)[] {
   return [numberField(tag, lengthOf(message)), ...message];
 }

@@ -1,7 +1,7 @@
 /**
- * Applies the commands of a store's log. Every learner applies the same commands, and so has the same keys, revisions, leases and
- * users. A command holds the requests that one learner gathered. Each of them succeeds or fails by itself, and one that fails changes
- * nothing.
+ * Applies the commands of a store's log. Every learner applies the same commands, and so has the same keys, revisions,
+ * leases and users. A command is a batch of requests from one learner. Each request succeeds or fails independently,
+ * and a failed one changes nothing.
  */
 import { encodeText } from '../machine/json.ts';
 import { AlarmRequest_AlarmAction as Action, AlarmType } from '../wire/gen-store/etcd/rpc.ts';
@@ -29,11 +29,14 @@ import { chooseBranch, flatten, runOperations } from './txn.ts';
 import type { Branch } from './txn.ts';
 import { Writer } from './writer.ts';
 
-/** What a request has done. Keys and values are not in it: the learner that answers reads them from the history (`answer.ts`). */
+/**
+ * The result of one request. It contains no keys or values: the learner that responds reads those from the history
+ * (`answer.ts`).
+ */
 export interface Result {
   /** The revision of the store after the request. */
   readonly revision: number;
-  /** How many keys it has changed. */
+  /** The number of keys that the request changed. */
   readonly changes?: number;
   readonly branch?: Branch;
   /** For each lease that was to be renewed, its TTL, or 0 if it does not exist. */
@@ -44,24 +47,27 @@ export interface Result {
 
 export interface Outcome {
   readonly requests: readonly Request[];
-  /** One for each request. */
+  /** The result of each request, in order. */
   readonly results: readonly (Result | Refusal)[];
-  /** The clock of leases, if the command has advanced it. */
+  /** The new value of the lease clock, or undefined if the command did not advance it. */
   readonly clock: number | undefined;
   /** When the command was made, by the clock of the learner that proposed it. */
   readonly unixMs: number;
-  /** A reader of the generation in which the command began. */
+  /** A reader of the store as it was when the command began. */
   readonly reader: Reader;
 }
 
-/** What the requests of one command share. */
+/** The state that all requests of one command share. */
 interface Context {
   readonly store: StoreState;
   readonly clock: LeaseClock;
   readonly unixMs: number;
 }
 
-/** A restore passes `lastRevision`: once the store has reached it, nothing more happens, even within a command. */
+/**
+ * Applies one command. A restore passes `lastRevision`; once the store reaches it, nothing more is applied, even in the
+ * middle of a command.
+ */
 export function* applyCommand(store: StoreState, command: Command, lastRevision = Infinity): Steps<Outcome> {
   const { head } = store;
   const reader = Reader.at(store);
@@ -76,7 +82,7 @@ export function* applyCommand(store: StoreState, command: Command, lastRevision 
     if (head.revision >= lastRevision) break;
     try {
       const change = admitRequest(store, request);
-      // A put never pauses, and is too frequent to pay for a generator.
+      // Puts bypass `perform`: they never yield, and are too frequent to pay for creating a generator.
       const author = { unixMs, user: request.user === '' ? NO_AUTHOR.user : encodeText(request.user) };
       results.push(change.$case === 'put' ? put(store, change, author) : yield* perform(context, change, author));
     } catch (error) {
@@ -85,7 +91,7 @@ export function* applyCommand(store: StoreState, command: Command, lastRevision 
     }
     if (store.pace.isPauseAfter(0, 2)) yield;
   }
-  // Leases end after the requests, so that a renewal in the same command is in time.
+  // Expire leases only after the requests, so that a renewal in the same command still saves its lease.
   store.live.leases.save();
   if (store.live.leases.nextDeadline <= head.clock) yield* expireLeases(context, lastRevision);
   store.staged?.leases.save();
@@ -162,7 +168,7 @@ function* perform({ store, clock, unixMs }: Context, change: Change, author: Aut
   return { revision: head.revision };
 }
 
-/** The changes that neither pause nor have a result of their own. */
+/** Applies the changes that never yield and return no data, such as changes to members, users and roles. */
 function manage(store: StoreState, change: Change): void {
   const { head, members } = store;
   const { users } = store.live;
@@ -211,7 +217,7 @@ function manage(store: StoreState, change: Change): void {
       return users.grantPermission(change.value);
     case 'roleRevokePermission':
       return users.revokePermission(change.value);
-    // A login changes no row. Each learner notes the token for itself, when it sees the result.
+    // A login changes no row. Each learner records the token in memory when it sees the result.
     default:
   }
 }

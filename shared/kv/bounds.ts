@@ -1,4 +1,4 @@
-/** Ranges of keys, as clients name them in bytes and as the index compares them in text. */
+/** Key ranges in two forms: as bytes, which clients send, and as strings, which the index compares. */
 import { compareBytes } from '../base/batch.ts';
 import { after } from '../base/bytes.ts';
 
@@ -8,13 +8,13 @@ export interface Bounds {
   readonly below: Uint8Array | undefined;
 }
 
-/** The same range, with one character for each byte. JavaScript compares such strings in the order of their bytes. */
+/** A key range as Latin-1 strings, with one character for each byte. JavaScript orders such strings as their bytes. */
 export interface KeyRange {
   readonly from: string;
   readonly below: string;
 }
 
-/** This string is above every key, because no byte has so high a character. */
+/** This string sorts after every key, because characters of keys are at most U+00FF. */
 const ABOVE_ALL_KEYS = '\u0100';
 
 export const ALL_KEYS: KeyRange = { from: '', below: ABOVE_ALL_KEYS };

@@ -1,15 +1,14 @@
-/** What is refused before it becomes a command: requests that no store could carry out, whatever it holds. */
+/** Validation that does not depend on a store's content. Invalid requests are refused before they are proposed. */
 import { textOfBytes } from '../base/bytes.ts';
 import { RangeRequest_SortOrder as Order, RangeRequest_SortTarget as Target } from '../wire/gen-store/etcd/rpc.ts';
 import type { PutRequest, RangeRequest, RequestOp, TxnRequest } from '../wire/gen-store/etcd/rpc.ts';
 import { Refusal } from './errors.ts';
 import { boundsOf } from './bounds.ts';
 
-/** Clients can send any number. */
+/** The valid sort orders and targets. Protobuf lets a client send any number for an enum. */
 const ORDERS: ReadonlySet<unknown> = new Set(Object.values(Order));
 const TARGETS: ReadonlySet<unknown> = new Set(Object.values(Target));
 
-/** Throws a Refusal for a request without a key. */
 export function requireKey({ key }: { readonly key: Uint8Array }): void {
   if (key.length === 0) throw new Refusal('key is not provided');
 }
@@ -25,12 +24,15 @@ export function checkPut(request: PutRequest): void {
   if (request.ignoreLease && request.lease !== 0n) throw new Refusal('lease is provided');
 }
 
-/** Of a transaction with all that are in it. */
+/** Maximum number of comparisons and operations in a transaction, including nested transactions. */
 export const ALL_OPS_MAX = 1_024;
-/** Transactions in one another. Deeper ones could not be read any more as part of a command. */
+/** Maximum nesting depth of transactions. A deeper one could not be decoded once it is embedded in a command. */
 const DEPTH_MAX = 40;
 
-/** `opsMax`: operations of the longest list; an inner transaction has what the outer one left. */
+/**
+ * Validates a transaction. `opsMax` limits the longest of its three lists; a nested transaction gets what the outer one
+ * has left.
+ */
 export function checkTxn(request: TxnRequest, opsMax: number): void {
   checkOps(request, opsMax);
   if (countOps(request) > ALL_OPS_MAX) throw new Refusal('too many operations in txn request');
@@ -42,7 +44,10 @@ function requireDistinctKeys({ success, failure }: TxnRequest): void {
   for (const ops of [success, failure]) if (ops.length > 1 || ops[0]?.request?.$case === 'requestTxn') changesOf(ops);
 }
 
-/** Comparisons and operations, with those of inner transactions. */
+/**
+ * Counts the comparisons and operations, including those of nested transactions. Returns Infinity if they are nested
+ * too deeply.
+ */
 export function countOps({ compare, success, failure }: TxnRequest, depth = 1): number {
   if (depth > DEPTH_MAX) return Infinity;
   let count = compare.length + success.length + failure.length;
@@ -75,8 +80,8 @@ function checkOps({ compare, success, failure }: TxnRequest, opsMax: number): vo
 }
 
 /**
- * The keys that a list of operations puts and deletes, with a character for each byte: each put is compared with every
- * delete, and texts are compared fast, however long their common beginning is.
+ * The keys that a list of operations puts, and the ranges that it deletes. They are strings because each put is
+ * compared with every deletion, and strings compare quickly even with a long common prefix.
  */
 interface Changes {
   readonly puts: ReadonlySet<string>;
@@ -84,8 +89,8 @@ interface Changes {
 }
 
 /**
- * Throws a Refusal if a key would be put twice, or put and deleted. The two branches of one inner transaction exclude
- * one another.
+ * Collects the changes of `ops`, and throws a Refusal if a key would be put twice, or both put and deleted. The two
+ * branches of a nested transaction do not conflict, because only one runs.
  */
 function changesOf(ops: readonly RequestOp[]): Changes {
   const deletes = ops.flatMap(({ request }) => {

@@ -1,4 +1,4 @@
-/** The commands in the log of a store (proto/synod/store/v2/command.proto), from and to bytes. */
+/** Encodes and decodes the commands in a store's log (proto/synod/store/v2/command.proto). */
 import { SynodError } from '../base/errors.ts';
 import { ByteReader, ByteWriter, varintSize } from '../machine/bytes.ts';
 import { encoded } from '../wire/encoded.ts';
@@ -7,10 +7,16 @@ import * as Wire from '../wire/gen-store/synod/store/v2/command.ts';
 
 /** The version of the commands that this build writes. The releases up to 0.3.0 wrote earlier ones, which `upgrade/` applies. */
 export const STORE_VERSION = 10;
-/** The name under which learners tell one another that version. No module can give it to a state machine. */
+/**
+ * The state machine name under which learners report `STORE_VERSION` to one another. It is not a valid name for a
+ * user's state machine.
+ */
 export const STORE_MACHINE = 'store.*';
 
-/** A change of keys. `bytes` is the request as its client sent it, if it came from one; those go into the command as they are. */
+/**
+ * A request that changes keys. `bytes`, if present, is the request as the client encoded it, which is copied into the
+ * command unchanged.
+ */
 export type KeyChange = { readonly bytes?: Uint8Array | undefined } & (
   | { readonly $case: 'put'; readonly value: PutRequest }
   | { readonly $case: 'deleteRange'; readonly value: DeleteRangeRequest }
@@ -24,10 +30,13 @@ export interface Request extends Partial<Omit<Wire.Request, 'request'>> {
   readonly request: Change;
 }
 
-/** A request as the fields that say who asks, and the field of its change. A message is the sum of its fields. */
+/**
+ * An encoded request in two parts: the fields that identify the caller, and the field with the change. Concatenated,
+ * they form the protobuf message.
+ */
 export interface EncodedRequest {
   readonly caller: Uint8Array;
-  /** If it is 0, `body` is a whole field. Otherwise `body` is the content of the field with this tag. */
+  /** The protobuf tag of the field whose content is `body`. If it is 0, `body` already includes its tag and length. */
   readonly tag: number;
   readonly body: Uint8Array;
 }
@@ -74,7 +83,7 @@ export function encodeCommand(head: CommandHead, requests: readonly EncodedReque
 
 /** Returns undefined for a command of an earlier version, whose fields have other meanings. */
 export function decodeCommand(bytes: Uint8Array): Command | undefined {
-  // Every release has written the version first.
+  // Every release writes the version as the first field.
   const version = bytes[0] === TAG.version ? new ByteReader(bytes, 'a command of a store', 1).varint() : 0;
   if (version === STORE_VERSION) return Wire.Command.decode(bytes);
   if (version > 0 && version < STORE_VERSION) return undefined;
@@ -83,7 +92,7 @@ export function decodeCommand(bytes: Uint8Array): Command | undefined {
 }
 
 export function decodeChange({ request }: Wire.Request): Change {
-  // The request is never skipped, because other learners may know its kind.
+  // Throw instead of skipping the request: newer learners may apply it, and this one would diverge from them.
   if (request === undefined)
     throw new Error('a command holds a request of a kind that this version of Synod does not know');
   switch (request.$case) {

@@ -1,6 +1,7 @@
 /**
- * A compaction takes effect for readers at once. Sweeps then remove what it has made superfluous, a few events at a time. They are
- * part of commands, so all learners have the same rows after every slot, and writes never wait for long.
+ * Compaction of a store's history. Readers lose access to the compacted revisions immediately. The obsolete events are
+ * then removed a few at a time, by sweeps, so that writes never wait long. Sweeps are part of commands, so all learners
+ * have the same rows after every slot.
  */
 import { keyToText } from './bounds.ts';
 import { Refusal } from './errors.ts';
@@ -11,13 +12,16 @@ import type { Head } from './head.ts';
 import { COMMON, END_OF_ROWS, rowKey } from './rows.ts';
 import type { StoreState } from './state.ts';
 
-/** One sweep reads about this many bytes at most. The number is part of what a command means, and must not change. */
+/**
+ * The approximate maximum of bytes that one sweep reads. It determines the effect of a command, so it must not change.
+ */
 const SWEPT_BYTES_MAX = 4 * 1024 * 1024;
 
 export function compact(head: Head, revision: bigint): void {
   if (revision <= head.compacted) throw new Refusal('mvcc: required revision has been compacted');
   if (revision > head.revision) throw new Refusal('mvcc: required revision is a future revision');
-  // Sweeps have kept the deletions at the revision of the last compaction, so the next one must look at that revision again.
+  // Sweeps keep the deletion events at the previous compaction's own revision. They can go now, so sweep that revision
+  // again.
   if (head.sweepAt.revision === head.compacted) head.sweepAt = { revision: head.compacted, sub: 0 };
   head.compacted = Number(revision);
 }
@@ -32,7 +36,7 @@ export function sweep(store: StoreState, count: number): void {
   if (store.head.hasLeftovers) sweepLeftovers(store, count);
 }
 
-/** Looks at up to `count` events that the compaction has passed. */
+/** Sweeps up to `count` events at or below the compacted revision. */
 function sweepHistory({ head, live }: StoreState, count: number): void {
   let next: Place | undefined;
   let [seen, bytes] = [0, 0];
@@ -47,9 +51,13 @@ function sweepHistory({ head, live }: StoreState, count: number): void {
   head.sweepAt = next ?? { revision: Math.max(0, head.compacted), sub: 0 };
 }
 
-/** Removes the event that this one has replaced, and returns its size. A deletion also removes itself, and its key from the index. */
+/**
+ * Removes the event that `event` replaced, and returns its size. If `event` is a deletion, it is removed too, and so is
+ * its key from the index unless the key was put again.
+ */
 function sweepBehind({ events, index }: Generation, event: Event, compacted: number): number {
-  // A watch may begin at the very revision of the compaction, and must still see all its events, even two of one key.
+  // Keep a replaced event at the compacted revision itself. A watch may start there and must see all its events, even
+  // two for one key.
   const replaced = event.before.revision === compacted ? undefined : events.find(event.before);
   if (replaced !== undefined) events.remove(replaced, replaced.key.length + replaced.size);
   if (event.version === 0 && event.revision < compacted) {

@@ -1,6 +1,7 @@
 /**
- * Each page of a paginated list says how many keys are left. Counting them anew for every page would make a list cost the square of
- * its length, so each page leaves the number for the next one. The keys of a range at a revision never change.
+ * Caches the number of remaining keys of paginated lists. Every page reports that number, and recounting for each page
+ * would take quadratic time, so each page stores it for the next. Entries never go stale, because the keys of a range
+ * at a revision never change.
  */
 import type { KeyRange } from './bounds.ts';
 import type { Place } from './events.ts';

@@ -1,11 +1,11 @@
 /**
- * How a store refuses a request. etcd's clients know these errors by their texts, so each is exact, and has the gRPC
- * code that etcd gives it.
+ * The errors with which a store refuses a request. etcd's clients recognize them by their text, so texts and gRPC codes
+ * match etcd's exactly.
  */
 import { SynodError } from '../base/errors.ts';
 import type { Code } from '../base/errors.ts';
 
-/** The text, without the `etcdserver: ` before it, and its code. */
+/** Maps each error text, without the prefix `etcdserver: `, to its gRPC code. */
 export const REFUSALS = {
   'key is not provided': 'INVALID_ARGUMENT',
   'key not found': 'INVALID_ARGUMENT',
@@ -53,7 +53,7 @@ export const REFUSALS = {
   'too many keys on the lease': 'RESOURCE_EXHAUSTED',
   'too many leases': 'RESOURCE_EXHAUSTED',
   'too many users, roles and permissions': 'RESOURCE_EXHAUSTED',
-  // Of installs.
+  // Errors of the Install service, which etcd does not have either.
   'only root or an operator may install a state': 'PERMISSION_DENIED',
   'the store has keys': 'FAILED_PRECONDITION',
   'this install has ended, or another one has taken its place': 'FAILED_PRECONDITION',
@@ -68,7 +68,7 @@ export const REFUSALS = {
 
 export type Reason = keyof typeof REFUSALS;
 
-/** A request that changed nothing. */
+/** The error for a refused request. Such a request has changed nothing. */
 export class Refusal extends SynodError {
   readonly text: Reason;
 

@@ -7,27 +7,27 @@ import type { Bounds } from './bounds.ts';
 import { KIND, REST_AT, rowKey } from './rows.ts';
 import type { StoreRows } from './rows.ts';
 
-/** Where an event stands in the history: its revision, and its number among the events of that revision. */
+/** The position of an event in the history: its revision, and its index (`sub`) among the events of that revision. */
 export interface Place {
   readonly revision: number;
   readonly sub: number;
 }
 
-/** A key after one of its events. A deleted key has version 0. */
+/** The metadata of a key after one of its events. A deleted key has version 0. */
 export interface KeyState extends Place {
   /** The revision that created the key. */
   readonly create: number;
   readonly version: number;
-  /** 0 if it has no lease. */
+  /** The id of the key's lease, or 0 if it has none. */
   readonly lease: bigint;
-  /** Bytes of the value. */
+  /** The size of the value in bytes. */
   readonly size: number;
 }
 
 /** Who made a change, and when. Events from an install or from a release before 0.4 have the time 0 and no user. */
 export interface Author {
   readonly unixMs: number;
-  /** The name in UTF-8; empty while login is off. */
+  /** The user's name in UTF-8. Empty while authentication is off. */
   readonly user: Uint8Array;
 }
 
@@ -36,11 +36,16 @@ export interface Event extends KeyState, Author {
   readonly value: Uint8Array;
   /** The previous event of the same key, or `NOWHERE`. */
   readonly before: Place;
-  /** The number of its operation within the revision. The events of one operation are in the order of their keys. */
+  /**
+   * The index of the operation that wrote this event, within its revision. The events of one operation are sorted by
+   * key.
+   */
   readonly operation: number;
 }
 
-/** The events of one operation. They have `count` consecutive places, and their keys lie within the bounds. */
+/**
+ * The events that one operation wrote. They occupy `count` consecutive places, and their keys lie within the bounds.
+ */
 export interface Run extends Place, Bounds {
   readonly count: number;
   readonly isDeletion: boolean;
@@ -51,9 +56,12 @@ export const NO_AUTHOR: Author = { unixMs: 0, user: new Uint8Array(0) };
 
 const SUB_AT = REST_AT + 8;
 const SUB_MAX = 2 ** 32;
-/** The numbers of an event take at most this many bytes. */
+/** An upper bound on the encoded size of an event's numeric fields. */
 const NUMBERS_BYTES_MAX = 80;
-/** Rows copy what they are given, so all events share this buffer unless their key is very long. */
+/**
+ * A scratch buffer for encoding event headers, unless the key is very long. Reusing it is safe, because
+ * `StoreRows.append` copies.
+ */
 const sharedHeader = Buffer.alloc(4_096);
 
 export function isBefore(a: Place, b: Place): boolean {
@@ -84,19 +92,22 @@ export class Events {
     this.bytes += event.key.length + event.value.length;
   }
 
-  /** `bytes` is the size of the event's key and value. */
+  /** Removes an event. `bytes` is the size of its key and value. */
   remove(place: Place, bytes: number): void {
     this.#rows.delete(this.#keyAt(place).slice());
     this.bytes -= bytes;
   }
 
-  /** Undefined if there is no such event, or if it was swept. */
+  /** Returns the event at `place`, or undefined if there is none or it has been swept. */
   find(place: Place): Event | undefined {
     const row = place.revision === 0 ? undefined : this.#rows.get(this.#keyAt(place));
     return row && decodeEvent(place, row);
   }
 
-  /** For an event that the index or another event names. If the disk lacks it, the log is damaged. */
+  /**
+   * Returns an event that must exist, because the index or another event refers to it. If it is missing, this throws a
+   * damage error.
+   */
   require(place: Place): Event {
     const event = this.find(place);
     if (event === undefined) throw this.missing(place);
@@ -114,13 +125,16 @@ export class Events {
     return this.#rows.damage(`lacks event ${sub} of revision ${revision}`);
   }
 
-  /** The events with from ≤ place < below. Leave the loop before yielding. */
+  /** Iterates over the events with from ≤ place < below. The caller must not yield to other work during the loop. */
   *between(from: Place, below: Place): Iterable<Event> {
     for (const { key, value } of this.#rows.range(this.#keyAt(from).slice(), this.#keyAt(below).slice()))
       yield decodeEvent(placeIn(key), value);
   }
 
-  /** Describes the operations of a revision. It reads only a few events of each, so it suits a deletion of a million keys. */
+  /**
+   * Yields one `Run` for each operation of a revision. It reads only a few events per operation, so it is fast even for
+   * a deletion of a million keys.
+   */
   *runs(revision: number): Iterable<Run> {
     for (let first = this.find({ revision, sub: 0 }); first !== undefined;) {
       const { sub, operation, key, version } = first;
@@ -131,16 +145,19 @@ export class Events {
     }
   }
 
-  /** The sub of the first event of a run whose key is not below `from`, or the end of the run. */
+  /** Returns the `sub` of the first event in `run` whose key is at least `from`, or the end of the run. */
   firstFrom(run: Run, from: Uint8Array): number {
     return this.#search(run, run.sub + run.count, ({ key }) => compareBytes(key, from) >= 0);
   }
 
-  /** Finds by bisection the first sub from `first` on whose event passes the test. Places without an event pass. */
+  /**
+   * Binary search for the first `sub` from `first` on whose event satisfies `passes`. A place without an event counts
+   * as satisfying it.
+   */
   #search({ revision, sub: first }: Place, end: number, passes: (event: Event) => boolean): number {
     let [low, high] = [first, end];
     while (low < high) {
-      // The steps grow from the first event on, because most operations have only one.
+      // Probe near the start first, with doubling steps, because most operations have only one event.
       const sub = Math.min(2 * low - first, Math.floor((low + high) / 2));
       const event = this.find({ revision, sub });
       if (event === undefined || passes(event)) high = sub;
@@ -149,7 +166,7 @@ export class Events {
     return low;
   }
 
-  /** The result is overwritten by the next call. */
+  /** Returns the row key of an event, in a shared buffer that the next call overwrites. */
   #keyAt({ revision, sub }: Place): Uint8Array {
     putNumber(this.#key, REST_AT, revision);
     putUint32(this.#key, SUB_AT, sub);
@@ -161,7 +178,9 @@ export function placeIn(key: Uint8Array): Place {
   return { revision: numberAt(key, REST_AT), sub: uint32At(key, SUB_AT) };
 }
 
-/** Encodes all of an event but its value. Earlier revisions are stored as distances, which are short. */
+/**
+ * Encodes an event without its value. Earlier revisions are stored as differences from its own, which need fewer bytes.
+ */
 function encodeHeader(event: Event): Uint8Array {
   const { revision, before, lease, user, key } = event;
   const most = NUMBERS_BYTES_MAX + user.length + key.length;

@@ -1,4 +1,7 @@
-/** One whole set of keys, leases and users. A store has a live generation, and a second one while an install is under way. */
+/**
+ * One complete set of keys, leases and users. A store has a live generation, and a second, staged one during an
+ * install.
+ */
 import { keyToText } from './bounds.ts';
 import { decodeEvent, Events, placeIn } from './events.ts';
 import type { KeyState } from './events.ts';
@@ -32,13 +35,16 @@ export class Generation {
     return state?.version === 0 ? undefined : state;
   }
 
-  /** Makes a state the newest one of its key, in the index and for its lease. */
+  /** Records the newest state of a key in the index, and attaches the key to its lease. */
   record(key: string, state: KeyState, entry = this.index.claim(key)): void {
     this.leases.move(key, this.index.leaseOf(entry), state.lease);
     this.index.write(entry, state);
   }
 
-  /** Rows come in the order of their keys, so the last event of each key is the one that stays in the index. */
+  /**
+   * Loads one row at startup. Event rows arrive in revision order, so the index ends up with the last event of each
+   * key.
+   */
   loadRow(key: Uint8Array, value: Uint8Array): void {
     if (kindIn(key) === KIND.leases) return this.leases.loadRow(key, value);
     if (kindIn(key) !== KIND.event) return this.users.loadRow(key, value);

@@ -1,4 +1,7 @@
-/** etcd's `HashKV`: one number for all keys and values of a revision. It is equal at all learners, whatever is compacted or swept. */
+/**
+ * etcd's `HashKV`: a hash of all keys and values at a revision. It is the same at all learners, regardless of
+ * compaction.
+ */
 import { ByteWriter } from '../machine/bytes.ts';
 import { RowSum } from '../machine/row-sum.ts';
 import { ALL_KEYS } from './bounds.ts';
@@ -8,7 +11,7 @@ import type { Reader } from './reader.ts';
 import { Pace } from './steps.ts';
 import type { Steps } from './steps.ts';
 
-/** Operators compare the hash with the one from before an upgrade, so neither the sum nor the encoding of a state may change. */
+/** Operators compare hashes across upgrades, so neither the checksum algorithm nor `encodeState` may change. */
 export function* hashKeys(reader: Reader): Steps<number> {
   const sum = new RowSum(1);
   const pace = new Pace();

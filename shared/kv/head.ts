@@ -1,4 +1,4 @@
-/** The few numbers that a store keeps about itself. Every command saves them, in one row. */
+/** A store's own metadata, such as its revision and its lease clock. Every command saves it, as one row. */
 import { ByteReader, ByteWriter } from '../machine/bytes.ts';
 import type { Place } from './events.ts';
 import { COMMON, KIND, rowKey } from './rows.ts';
@@ -8,7 +8,7 @@ export interface Head {
   revision: number;
   /** Revisions below this one cannot be read. It is −1 before the first compaction. */
   compacted: number;
-  /** The last compaction whose superfluous events are all gone, or −1. */
+  /** The revision of the last compaction whose obsolete events have all been removed, or −1. */
   swept: number;
   /** Where the next sweep begins. No sweep has looked at a later revision. */
   sweepAt: Place;
@@ -16,17 +16,17 @@ export interface Head {
   generation: number;
   /** Whether rows of replaced or abandoned generations are still to be swept. */
   hasLeftovers: boolean;
-  /** The greatest round of a ballot that a command has named. Clients see it as `raftTerm`. */
+  /** The highest Paxos ballot round that any command has carried. Clients see it as `raftTerm`. */
   round: number;
-  /** The clock of leases, in milliseconds of no particular day. */
+  /** The lease clock (`lease-clock.ts`), in milliseconds since an arbitrary origin. */
   clock: number;
-  /** The most that the next advance of the clock may count. Milliseconds. */
+  /** The maximum by which the next command may advance the lease clock, in milliseconds. */
   stepMax: number;
   /** How many leases were granted or renewed by commands that did not advance the clock. */
   unmoved: number;
 }
 
-/** The least value of `stepMax`. Milliseconds. */
+/** The minimum value of `stepMax`, in milliseconds. */
 export const STEP_MS = 1_000;
 
 export const HEAD_KEY = rowKey(COMMON, KIND.head);

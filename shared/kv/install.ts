@@ -1,7 +1,7 @@
 /**
- * The one way by which a whole state enters a store (proto/synod/store/v1/install.proto). Its parts are staged in a new generation,
- * and one command makes that the live one. Each install has a number that never comes again, so a step that arrives twice or late
- * changes nothing that clients see.
+ * Installs a complete state into a store (proto/synod/store/v1/install.proto). Its parts are staged in a new
+ * generation, and one command then makes that generation live. Each install has a unique number, so a duplicate or late
+ * step changes nothing that clients see.
  */
 import { InstallResponse } from '../wire/gen-store/synod/store/v1/install.ts';
 import type { InstallPart, InstallPublish, InstallRequest } from '../wire/gen-store/synod/store/v1/install.ts';
@@ -16,11 +16,14 @@ import type { Staged, StoreState } from './state.ts';
 import { Pace } from './steps.ts';
 import type { Steps } from './steps.ts';
 
-/** Staged leases must not age, so they begin this far ahead on the store's clock, which jumps there with the new state. A year. */
+/**
+ * Staged leases must not run down during the install. They start about a year ahead on the lease clock, which jumps
+ * there when the state goes live.
+ */
 const CLOCK_AHEAD_MS = 2 ** 35;
 const DONE = InstallResponse.fromPartial({});
 
-/** Applies one step. A step that is refused for what it holds ends its install. */
+/** Applies one step of an install. If the step's content is refused, the whole install is discarded. */
 export function* install(store: StoreState, { id, step }: InstallRequest, unixMs: number): Steps<InstallResponse> {
   const { installs } = store;
   if (step === undefined) throw new Refusal('the install names no step');
@@ -45,7 +48,7 @@ export function* install(store: StoreState, { id, step }: InstallRequest, unixMs
   return answer;
 }
 
-/** Ends the install that is under way, if any. Sweeps will remove its rows. */
+/** Abandons the install in progress, if any. Later sweeps remove its rows. */
 export function discardInstall(store: StoreState): void {
   if (store.staged === undefined) return;
   store.head.hasLeftovers = true;
@@ -90,7 +93,7 @@ function* publish(
   if (!progress.replace) yield* requireNoKeys(store);
   if (staged.leases.hasOrphanedKeys) throw new Refusal('the install has a key without its lease');
   const login = settleUsers(staged.users, store.live.users, origin?.auth === true, rootPassword);
-  // The two generations change places, so that the old one is discarded.
+  // Swap the generations, so that `discardInstall` below discards the old one.
   [store.live, store.staged] = [staged, store.live];
   head.generation = staged.number;
   head.clock = Math.max(head.clock, progress.clock);

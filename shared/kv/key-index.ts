@@ -1,10 +1,11 @@
 /**
- * The keys of a store, in order, each with the state after its newest event. The index is only in memory: a start builds it from the
- * events. A deleted key stays until a sweep removes its last event, because readers of older revisions find its history through it.
+ * The sorted index of a store's keys, each with its newest state. It exists only in memory, and is rebuilt from the
+ * events at startup. A deleted key stays until a sweep removes its last event, because readers of older revisions find
+ * its history through the index.
  *
- * The tree maps a key to the number of an entry, and the fields of all entries lie in typed arrays. With an object for each key, a
- * full garbage collection would take seconds. A search of a large tree misses the processor's cache a dozen times, so a table of hints
- * is asked first. A hint may be wrong, and then the tree decides.
+ * A B-tree maps each key to an entry number, and the fields of all entries are stored in typed arrays. With one object
+ * per key, a full garbage collection would take seconds. Searching a large tree causes a dozen CPU cache misses, so a
+ * hash table of hints is tried first. If the hint is wrong, the tree is searched.
  */
 import { BTree } from '../base/btree.ts';
 import { hash32 } from '../paxos/hash.ts';
@@ -24,10 +25,10 @@ const STOP = { break: true };
 export class KeyIndex {
   /** An estimate of the memory that the index takes. */
   bytes = 0;
-  /** The number of keys that exist, so without the deleted ones. */
+  /** The number of keys, not counting deleted ones. */
   keyCount = 0;
   readonly #tree = new BTree<string, number>(undefined, compareKeys, 64);
-  /** Three views of the same cells. */
+  /** Three typed views of the same buffer of entries. */
   #floats = new Float64Array(16 * CELLS);
   #ids = new BigInt64Array(this.#floats.buffer);
   #words = new Uint32Array(this.#floats.buffer);
@@ -35,21 +36,27 @@ export class KeyIndex {
   readonly #keys: (string | undefined)[] = [];
   /** For each hash of a key, the entry that was last found with that hash. The length is a power of two. */
   #hints = new Uint32Array(32);
-  /** The first entry that is free again, or −1. Each free entry holds the number of the next in the place of its revision. */
+  /**
+   * The head of the list of free entries, or −1. Each free entry stores the number of the next one in its revision
+   * cell.
+   */
   #free = -1;
 
-  /** The key's newest state, also if it is deleted. */
+  /** Returns the key's newest state, even if that is a deletion. */
   get(key: string): KeyState | undefined {
     const entry = this.#find(key);
     return entry === undefined ? undefined : this.stateOf(entry);
   }
 
-  /** The entry of a key. A key that is not in the index yet is added with revision 0 and version 0, and must then be written. */
+  /**
+   * Returns the entry number of a key. A missing key is added with revision 0 and version 0, and the caller must then
+   * `write` its state.
+   */
   claim(key: string): number {
     return this.#find(key) ?? this.claimNew(key);
   }
 
-  /** The same, with one search less if the key is new, and one more if it is not. */
+  /** Like `claim`, but faster for a key that is probably new, and slower for one that exists. */
   claimNew(key: string): number {
     const entry = this.#free >= 0 ? this.#free : this.#keys.length;
     if (!this.#tree.setIfNotPresent(key, entry)) return this.#tree.get(key) as number;
@@ -91,7 +98,10 @@ export class KeyIndex {
     return this.#floats[entry * CELLS + VERSION] === 0;
   }
 
-  /** Whether the entry's event comes before this place. If not, a reader of that place must look at the key's history. */
+  /**
+   * Whether the entry's newest event is before the given place. If not, a reader at that place must follow the key's
+   * history back.
+   */
   isBefore(entry: number, { revision, sub }: Place): boolean {
     const own = this.#floats[entry * CELLS + REVISION] as number;
     return own < revision || (own === revision && (this.#words[2 * entry * CELLS + SUB] as number) < sub);
@@ -131,7 +141,7 @@ export class KeyIndex {
     return entry;
   }
 
-  /** The hash needs no secret seed, because keys that are chosen to collide cost only a search of the tree. */
+  /** The hash needs no secret seed: keys crafted to collide only cause a search of the tree. */
   #hashOf(key: string): number {
     return hash32(key) & (this.#hints.length - 1);
   }
@@ -148,7 +158,7 @@ export class KeyIndex {
         new BigInt64Array(cells),
         new Uint32Array(cells),
       ];
-      // A longer hash has one more bit, so both halves begin with the hints so far.
+      // Doubling the table adds one bit to the hash. Copy the hints into both halves, so that they stay valid.
       const half = this.#hints.length;
       this.#hints = new Uint32Array(this.#hints.buffer.transfer(2 * this.#hints.byteLength)).copyWithin(half, 0);
     }

@@ -1,4 +1,7 @@
-/** Writes etcd's `KeyValue` straight from the index and the events. A generated object for each key of a list would cost more than reading it. */
+/**
+ * Encodes etcd's `KeyValue` directly from the index and the events. Creating a protobuf object for each key of a list
+ * would cost more than reading the key.
+ */
 import { putVarint, varintSize } from '../machine/bytes.ts';
 import type { KeyValue } from '../wire/gen-store/etcd/kv.ts';
 import type { Event } from './events.ts';
@@ -7,7 +10,7 @@ import type { Found } from './reader.ts';
 /** The tags of the fields of a `KeyValue`. */
 const TAG = { key: 0x0a, create: 0x10, revision: 0x18, version: 0x20, value: 0x2a, lease: 0x30 };
 
-/** The key after an event, for messages that the generated code encodes. */
+/** Converts an event to a `KeyValue` object, for messages that the generated code encodes. */
 export function keyValueOf({ key, create, revision, version, value, lease }: Event): KeyValue {
   return { key, createRevision: BigInt(create), modRevision: BigInt(revision), version: BigInt(version), value, lease };
 }
@@ -20,7 +23,7 @@ export function keyValueSize({ key, state }: Found, keysOnly: boolean): number {
   return fieldSize(key.length) + numbers + value + lease;
 }
 
-/** Writes a `KeyValue` at a position, and returns the position after it. Without a value, it is one of a keys-only list. */
+/** Writes a `KeyValue` at `begin`, and returns the position after it. `value` is undefined for a keys-only list. */
 export function putKeyValue(out: Buffer, begin: number, { key, state }: Found, value: Uint8Array | undefined): number {
   let at = putTagged(out, begin, TAG.key, key.length);
   at += out.write(key, at, 'latin1');

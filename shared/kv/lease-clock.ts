@@ -1,11 +1,13 @@
 /**
- * Leases run on a clock in the log. A learner measures how long ago it saw the clock's present value, and proposes to advance it by
- * that much. The advance counts only if the clock still has that value, so two learners never count the same time. It counts at most
- * `stepMax`, so an outage costs a lease no more than that.
+ * Leases run on a clock that is replicated through the log. A learner measures the time since it saw the clock's
+ * current value, and proposes to advance the clock by that much. The advance applies only if the clock still has that
+ * value, so two learners never count the same time twice. It is capped at `stepMax`, so an outage takes at most that
+ * much from a lease.
  *
- * A lease never ends early. A command that grants or renews one also names an advance. If that advance counts, all earlier time is
- * behind the clock. If another one came first, the next advance may still count time from before the lease, so the lease gets
- * `stepMax` more. The learners' `Timekeeper` sees to it that later advances count no more of that time than the lease allows for.
+ * A lease never expires early. A command that grants or renews a lease also proposes an advance. If that advance
+ * applies, the clock has accounted for all earlier time. If another advance came first, the next one may still include
+ * time from before the grant, so the lease gets an extra `stepMax`. The learners' `Timekeeper` ensures that later
+ * advances include no more of that earlier time than this.
  */
 import { STEP_MS } from './head.ts';
 import type { Head } from './head.ts';
@@ -13,11 +15,14 @@ import type { Head } from './head.ts';
 export interface Advance {
   /** The value of the clock that the learner saw. */
   readonly clock: number;
-  /** Milliseconds since then; 0 for no advance. */
+  /** The milliseconds since the learner saw that value. 0 proposes no advance. */
   readonly elapsedMs: number;
 }
 
-/** The clock during one command. */
+/**
+ * Applies one command's advance to the lease clock, and computes the deadlines of the leases that the command grants or
+ * renews.
+ */
 export class LeaseClock {
   /** Whether the command has advanced the clock. */
   readonly isMoved: boolean;
@@ -39,14 +44,19 @@ export class LeaseClock {
     return head.clock + head.stepMax + ms;
   };
 
-  /** Call it at the end of the command, with the earliest deadline of a lease. */
+  /**
+   * Sets the limit for the next advance. Call this at the end of the command, with the earliest deadline of any lease.
+   */
   finish(nextDeadline: number): void {
     if (this.isMoved)
       this.#head.stepMax = nextDeadline === Infinity ? STEP_MS : stepFor(nextDeadline - this.#head.clock);
   }
 }
 
-/** An advance may count a quarter of the time that the next lease has left, so long leases need few commands. */
+/**
+ * Returns `stepMax` for a lease with `leftMs` remaining: a quarter of that time, so that long leases need few commands
+ * to advance the clock.
+ */
 function stepFor(leftMs: number): number {
   return Math.max(STEP_MS, Math.floor(leftMs / 4));
 }

@@ -1,9 +1,9 @@
 /**
- * The leases of a store, with their deadlines on the store's clock (`lease-clock.ts`) and the keys that are attached to them.
+ * The leases of a store, with their deadlines on the lease clock (`lease-clock.ts`) and their attached keys.
  *
- * Renewals come by the thousand, and a row for each lease would cost more than all else that a renewal needs. So leases have slots in
- * pages, and a command saves each page that it has changed as one row. A new lease takes the lowest free slot, which is the same at
- * all learners. Which keys belong to a lease follows from the events, and is not saved.
+ * Renewals arrive in thousands, and writing a row for each would dominate their cost. So leases are stored in the slots
+ * of fixed-size pages, and a command saves each changed page as one row. A new lease takes the lowest free slot, which
+ * is the same at all learners. Which keys are attached is derived from the events, and is not saved separately.
  */
 import { BTree } from '../base/btree.ts';
 import { copyOf, putUint32, uint32At } from '../base/bytes.ts';
@@ -14,16 +14,19 @@ import type { StoreRows } from './rows.ts';
 
 export interface Lease {
   readonly id: bigint;
-  /** The seconds for which it was granted. */
+  /** The granted TTL in seconds. */
   readonly ttl: number;
-  /** Milliseconds on the clock of the store. */
+  /** When the lease expires, in milliseconds on the lease clock. */
   readonly deadline: number;
 }
 
-/** An id as the key of a `Map`. V8 hashes strings with a random seed, so clients cannot choose ids that collide, as with a BigInt. */
+/**
+ * A lease id encoded as a string, for use as a `Map` key. V8 hashes strings with a random seed, whereas clients could
+ * choose BigInt ids that collide.
+ */
 type LeaseKey = string;
 
-/** Seconds. Longer leases are refused, as in etcd. */
+/** The maximum TTL in seconds, as in etcd. */
 export const TTL_MAX = 9_000_000_000n;
 export const LEASES_MAX = 1_000_000;
 export const ID_BYTES = 8;
@@ -74,19 +77,19 @@ export class Leases {
     return this.#slots.has(keyOf(id));
   }
 
-  /** All leases as they are now. The caller may yield while it goes through them. */
+  /** Returns a snapshot of all leases, so the caller may yield to other work while iterating. */
   all(): Iterable<Lease> {
     return leasesIn(this.#pages.map(({ buffer }) => new DataView(buffer.slice(0))));
   }
 
-  /** The leases whose deadline is not after this time, the earliest first. Call `save` first. */
+  /** Returns the ids of the leases that have expired at the time `clock`, earliest first. Call `save` before this. */
   endedBy(clock: number): bigint[] {
     const pages = this.#pages.filter((_, page) => (this.#earliest[page] as number) <= clock);
     const ended = [...leasesIn(pages)].filter(({ deadline }) => deadline <= clock);
     return ended.sort((a, b) => a.deadline - b.deadline).map(({ id }) => id);
   }
 
-  /** Throws the Refusal for a lease that cannot be granted. */
+  /** Throws a Refusal if a lease with this id and TTL cannot be granted. */
   requireGrantable(id: bigint, ttl: bigint): void {
     if (ttl > TTL_MAX) throw new Refusal('too large lease TTL');
     if (this.has(id)) throw new Refusal('lease already exists');
@@ -121,7 +124,7 @@ export class Leases {
     return ttls;
   }
 
-  /** The caller has deleted the lease's keys. */
+  /** Removes a lease. The caller must have deleted its keys. */
   remove(id: bigint): void {
     const slot = this.#slots.get(keyOf(id));
     if (slot === undefined) return;
@@ -130,7 +133,7 @@ export class Leases {
     this.#firstFree = Math.min(this.#firstFree, slot);
   }
 
-  /** A key has moved from one lease to another; 0 stands for none. */
+  /** Detaches a key from the lease `from` and attaches it to the lease `to`. An id of 0 means no lease. */
   move(key: string, from: bigint, to: bigint): void {
     if (from === to) return;
     if (from !== 0n) {
@@ -147,7 +150,7 @@ export class Leases {
     return this.#keys.get(keyOf(id))?.size ?? 0;
   }
 
-  /** The keys of a lease as they are now, in order. They may be detached while the caller goes through them. */
+  /** Returns a sorted copy of a lease's keys, so the caller may detach keys while iterating. */
   keysOf(id: bigint): readonly string[] {
     return this.#keys.get(keyOf(id))?.keysArray() ?? [];
   }
@@ -191,7 +194,7 @@ export class Leases {
     return this.#pageOf(slot);
   }
 
-  /** Adds empty pages as far as they are needed. */
+  /** Returns the page that contains `slot`, adding empty pages if necessary. */
   #pageOf(slot: number): DataView {
     while (this.#pages.length * PAGE_SLOTS <= slot) {
       this.#pages.push(new DataView(new ArrayBuffer(PAGE_SLOTS * SLOT_BYTES)));
@@ -201,7 +204,7 @@ export class Leases {
   }
 }
 
-/** Packs ids for the request `renew`. */
+/** Packs lease ids into the bytes of a `renew` request, 8 big-endian bytes each. */
 export function packIds(ids: readonly bigint[]): Uint8Array {
   const packed = Buffer.allocUnsafe(ids.length * ID_BYTES);
   for (const [at, id] of ids.entries()) packed.writeBigInt64BE(id, at * ID_BYTES);

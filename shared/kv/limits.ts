@@ -1,6 +1,7 @@
 /**
- * Checks the operations of one request against the store, before the first change. Only the index is asked, so every learner comes
- * to the same result. The limits are part of what a command means: changing one needs a new version of commands.
+ * Checks a request's operations against the store's limits before anything changes. The checks use only the index, so
+ * every learner gets the same result. The limits determine the effect of a command, so changing one requires a new
+ * command version.
  */
 import { RangeRequest_SortTarget as Target } from '../wire/gen-store/etcd/rpc.ts';
 import type { DeleteRangeRequest, PutRequest, RangeRequest } from '../wire/gen-store/etcd/rpc.ts';
@@ -16,18 +17,21 @@ import type { Operation } from './txn.ts';
 
 /** The most keys that one request may delete, and that one lease may have. */
 export const KEYS_MAX = 1_000_000;
-/** The most keys that the comparisons and ranges of a transaction that writes may look at. */
+/** Maximum number of keys that the comparisons and ranges of a writing transaction may examine. */
 const LOOKED_MAX = 100_000;
-/** A value that is compared counts as one more key for each of this many bytes. */
+/** A compared value counts as one additional examined key per this many bytes. */
 const LOOKED_BYTES = 1024;
-/** The most bytes in the answers to the ranges and puts of a transaction that writes, and in the values that it copies. */
+/**
+ * Maximum bytes that a writing transaction may return from ranges and puts, plus the values that it copies for
+ * `ignore_value`.
+ */
 const ANSWER_BYTES_MAX = 16 * 1024 * 1024;
-/** The most bytes of deleted keys and values that one request may ask for. */
+/** Maximum bytes of deleted keys and values that one request may ask for with `prev_kv`. */
 export const PREVIOUS_BYTES_MAX = 256 * 1024 * 1024;
-/** What a key counts in an answer beyond its own bytes and those of its value. */
+/** The bytes charged for each key in a response, in addition to its key and value. */
 const KEY_VALUE_BYTES = 64;
 
-/** What one request has used of its limits. Each method throws a Refusal if the request cannot run. */
+/** Tracks one request's use of the limits. Each method throws a Refusal if a limit is exceeded. */
 export class Limits {
   readonly #store: StoreState;
   #looked = 0;
@@ -43,7 +47,10 @@ export class Limits {
     if (this.#looked > LOOKED_MAX) throw new Refusal('request is too large');
   };
 
-  /** etcd's own errors come first, in the order of the operations, and then those for Synod's limits. */
+  /**
+   * Validates the operations. The errors that etcd also has are checked first, in operation order, and Synod's own
+   * limits after them.
+   */
   *check(operations: readonly Operation[]): Steps<void> {
     const [puts, ranges, deletions] = [[] as PutRequest[], [] as RangeRequest[], [] as DeleteRangeRequest[]];
     for (const { request } of operations)
@@ -61,7 +68,7 @@ export class Limits {
     requireRoomOnLeases(this.#store, puts);
   }
 
-  /** A range counts with the keys that it has now, whichever revision it names. */
+  /** Charges a range against the limits by the keys that it has now, even if it reads an earlier revision. */
   *#checkRange(request: RangeRequest): Steps<void> {
     // A sort by value holds all values in memory, however few are in the answer.
     const readsAll = request.sortTarget === Target.VALUE;
@@ -70,7 +77,7 @@ export class Limits {
       this.look(0);
       if (!request.countOnly) sizes.push(sizeInAnswer(found, request.keysOnly && !readsAll));
     });
-    // The largest keys count, because any order may choose them.
+    // With a limit, assume the worst case: the sort order may select the largest keys.
     const limit = request.limit > 0n && !readsAll ? Number(request.limit) : Infinity;
     const answered = sizes.length > limit ? sizes.sort((a, b) => b - a).slice(0, limit) : sizes;
     this.#answer(answered.reduce((sum, size) => sum + size, 0));
@@ -86,7 +93,10 @@ export function checkLonePut(store: StoreState, request: PutRequest): void {
   if (request.lease !== 0n) requireRoomOnLeases(store, [request]);
 }
 
-/** A key that lies in several ranges counts once. */
+/**
+ * Throws a Refusal if the deletions cover too many keys, or would return too many bytes. A key in several ranges counts
+ * once.
+ */
 export function* checkDeletions(store: StoreState, deletions: readonly DeleteRangeRequest[]): Steps<void> {
   const reader = Reader.at(store);
   let [count, bytes] = [0, 0];
@@ -99,7 +109,10 @@ export function* checkDeletions(store: StoreState, deletions: readonly DeleteRan
     });
 }
 
-/** For a range in a transaction. Unlike a lone range, etcd takes a negative revision there for one below the first compaction. */
+/**
+ * Checks the revision of a range inside a transaction. As in etcd, a negative revision counts as compacted here,
+ * although it means the current revision in a standalone range.
+ */
 export function requireRevision({ revision, compacted }: Head, request: RangeRequest): RangeRequest {
   if (request.revision > revision) throw new Refusal('mvcc: required revision is a future revision');
   if (request.revision !== 0n && request.revision < compacted)
@@ -127,7 +140,7 @@ function sizeInAnswer({ key, state }: Found, keysOnly: boolean): number {
   return KEY_VALUE_BYTES + key.length + (keysOnly ? 0 : state.size);
 }
 
-/** The keys of these requests, as ranges that do not overlap. */
+/** Merges the ranges of these requests into sorted ranges that do not overlap. */
 function merge(requests: readonly DeleteRangeRequest[]): KeyRange[] {
   const merged: KeyRange[] = [];
   for (const range of requests.map(keyRangeOf).sort((a, b) => compareKeys(a.from, b.from))) {

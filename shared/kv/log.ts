@@ -1,7 +1,7 @@
-/** The logs that are stores. Their commands come from learners alone. */
+/** The names of the logs that hold stores. Only learners propose commands to these logs. */
 import { isStoreLog, STORE_LOG_PREFIX } from '../machine/stores.ts';
 
-/** The log of the store with this number, from 1. */
+/** Returns the log name of a store. Stores are numbered from 1. */
 export function storeLog(number: number): string {
   return `${STORE_LOG_PREFIX}${number}`;
 }

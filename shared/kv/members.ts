@@ -1,6 +1,6 @@
 /**
- * The members of a store and their alarms, as etcd's clients list them. A learner enters itself, or takes over a member that an
- * operator has added for it. Until then that member has no name, as in etcd.
+ * The members of a store and their alarms, as etcd's clients list them. A learner registers itself, or claims a member
+ * that an operator has added for it. As in etcd, an added member has no name until it is claimed.
  */
 import { copyOf } from '../base/bytes.ts';
 import { AlarmMember, AlarmRequest_AlarmAction as Action, AlarmType, Member } from '../wire/gen-store/etcd/rpc.ts';
@@ -14,13 +14,13 @@ const UNSTARTED_MAX = 100;
 const ALARMS_MAX = 100;
 
 export class Members {
-  /** In the order of their ids. */
+  /** All members, sorted by id. */
   all: readonly Member[] = [];
-  /** The alarms that are on, in the order of their members and kinds. */
+  /** The active alarms, sorted by member and type. */
   alarms: readonly AlarmMember[] = [];
-  /** Whether an alarm NOSPACE is on, so that the store refuses to grow. */
+  /** Whether a NOSPACE alarm is active, in which case the store refuses to grow. */
   isFull = false;
-  /** The member that `MoveLeader` has named. Clients are told that it leads, but it has no more work than the others. */
+  /** The member chosen with `MoveLeader`. It is reported to clients as the leader, but has no special duties. */
   namedLeader: bigint | undefined;
   readonly #rows: StoreRows;
 
@@ -39,7 +39,10 @@ export class Members {
     this.put({ ID, name: '', peerURLs, clientURLs: [], isLearner });
   }
 
-  /** If two learners want the same member, the first gets it. No learner gets two. */
+  /**
+   * Lets a learner claim an added member. If two learners claim the same member, the first wins. A learner cannot claim
+   * two.
+   */
   start({ ID, name, clientURLs }: Member): void {
     const member = this.#require(ID);
     if (isStarted(member) || this.all.some((other) => other.name === name))
@@ -53,7 +56,10 @@ export class Members {
     this.put({ ...member, peerURLs });
   }
 
-  /** A learner takes over a member only once it has caught up, so a member that has started is in sync. */
+  /**
+   * Promotes an etcd learner member to a full member. It counts as in sync once it has started, because a learner
+   * claims a member only after catching up.
+   */
   promote(id: bigint): void {
     const member = this.#require(id);
     if (!member.isLearner) throw new Refusal('can only promote a learner member');
@@ -61,7 +67,7 @@ export class Members {
     this.put({ ...member, isLearner: false });
   }
 
-  /** The last full member stays, because clients take their endpoints from the list. */
+  /** Removes a member. The last full member cannot be removed, because clients get their endpoints from this list. */
   remove(id: bigint): void {
     const full = this.all.filter((member) => isStarted(member) && !member.isLearner);
     if (full.length === 1 && full[0]?.ID === id)
@@ -80,10 +86,13 @@ export class Members {
     this.#write(rowKey(COMMON, KIND.leader), idBytes(id));
   }
 
-  /** Answers etcd's `Alarm`: with the alarms that are on, or with the one that was switched. */
+  /**
+   * Implements etcd's `Alarm`. Returns the active alarms for GET, and otherwise the alarm that was activated or
+   * deactivated.
+   */
   alarm({ action, memberID, alarm }: AlarmRequest): readonly AlarmMember[] {
     if (action === Action.GET) return this.alarms.filter((each) => alarm === AlarmType.NONE || each.alarm === alarm);
-    // Clients can send any number for an enum.
+    // Ignore unknown alarm types. Protobuf lets a client send any number for an enum.
     if (alarm === AlarmType.NONE || !Object.values<number>(AlarmType).includes(alarm)) return [];
     const others = this.alarms.filter((each) => each.memberID !== memberID || each.alarm !== alarm);
     const key = rowKey(COMMON, KIND.alarm, Uint8Array.of(...idBytes(memberID), alarm));
@@ -97,7 +106,9 @@ export class Members {
     return [{ memberID, alarm }];
   }
 
-  /** Learners may always raise their own alarm, so only the requests of clients are limited. */
+  /**
+   * Throws a Refusal if there are too many alarms. Only clients are limited; a learner can always raise its own alarm.
+   */
   requireRoomForAlarm(): void {
     if (this.alarms.length >= ALARMS_MAX) throw new Refusal('too many requests');
   }

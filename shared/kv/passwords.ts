@@ -1,22 +1,30 @@
 /**
- * What a user's record holds as `password`, in ASCII: nothing, if nobody can log in by one; a hash of bcrypt, byte for
- * byte as etcd keeps it (`$2a$10$…`); or `scrypt.SALT.HASH`, which releases up to 0.2 made.
+ * The formats of the `password` field of a user's record, in ASCII:
+ *
+ * - empty, if the user cannot log in with a password;
+ * - a bcrypt hash, exactly as etcd stores it (`$2a$10$…`);
+ * - `scrypt.SALT.HASH`, written by releases up to 0.2.
  */
 
-/** Of new hashes, and etcd's default. Each step doubles the time of a login. */
+/** The bcrypt cost of new hashes, which is also etcd's default. Each increment doubles the time of a login. */
 export const BCRYPT_COST = 10;
-/** The least is bcrypt's own. At the most, anybody who tries to log in keeps a thread busy for about a second. */
+/**
+ * The accepted range of costs. The minimum is bcrypt's own. At the maximum, each login attempt occupies a thread for
+ * about a second.
+ */
 export const BCRYPT_COSTS = { min: 4, max: 14 } as const;
-/** bcrypt reads no more of a password. */
+/** bcrypt ignores the bytes of a password beyond this length. */
 export const PASSWORD_BYTES_MAX = 72;
 
-/** Undefined for what is no hash of bcrypt. etcd can check every hash that has a cost. */
+/**
+ * Returns the cost of a bcrypt hash, or undefined if `hash` is not one. etcd can verify every hash that this accepts.
+ */
 export function bcryptCostOf(hash: string): number | undefined {
   const cost = /^\$2[aby]\$(\d\d)\$[./A-Za-z0-9]{53}$/.exec(hash)?.[1];
   return cost === undefined ? undefined : Number(cost);
 }
 
-/** Whether this is a hash of bcrypt that a learner checks. With any other one, no password is right. */
+/** Whether `hash` is a bcrypt hash with an accepted cost. With any other bcrypt hash, every password is rejected. */
 export function isUsableBcrypt(hash: string): boolean {
   const cost = bcryptCostOf(hash);
   return cost !== undefined && cost >= BCRYPT_COSTS.min && cost <= BCRYPT_COSTS.max;

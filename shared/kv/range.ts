@@ -6,26 +6,32 @@ import { keyRangeOf } from './bounds.ts';
 import type { Found, Pages, Reader } from './reader.ts';
 import { PAGE, Pace } from './steps.ts';
 
-/** A comparison of two values counts as this many bytes of work, beside those that it reads. */
+/** The fixed work that is charged to `Pace` for comparing two values, in addition to the bytes compared. */
 const COMPARISON_BYTES = 64;
 
 export interface Summary {
-  /** How many keys the range has, whatever the filters and the limit. */
+  /** The number of keys in the range, ignoring the filters and the limit. */
   readonly count: number;
   /** Whether the limit has left keys out. */
   readonly more: boolean;
 }
 
-/** A read tells it the bytes of each key or value that the read keeps in memory. It throws a Refusal if they do not fit. */
+/**
+ * Called with the size of each key or value that a read keeps in memory. It throws a Refusal if the memory budget is
+ * exhausted.
+ */
 export type Hold = (bytes: number) => void;
 
-/** Yields the keys of the answer. It keeps keys only to sort them, so an unsorted range of any size needs little memory. */
+/**
+ * Yields the keys of the response. Keys are buffered only for sorting, so an unsorted range of any size needs little
+ * memory.
+ */
 export function* select(reader: Reader, request: RangeRequest, hold?: Hold): Pages<Summary> {
   const range = keyRangeOf(request);
   if (request.countOnly) return { count: yield* reader.count(range), more: false };
   const limit = request.limit > 0n ? Number(request.limit) : Infinity;
   const [needsSorting, isFiltered] = [isSorted(request), hasFilters(request)];
-  // As in etcd, a sort target without a sort order sorts only the first keys, one more than the limit.
+  // As in etcd, a request with a sort target but no sort order sorts only the first `limit + 1` keys.
   const most = isFiltered || (needsSorting && request.sortOrder !== Order.NONE) ? Infinity : limit + 1;
   const unsorted: Found[] = [];
   let first: string | undefined;
@@ -54,7 +60,7 @@ export function* select(reader: Reader, request: RangeRequest, hold?: Hold): Pag
   return { count, more: passed > limit };
 }
 
-/** Whether the request wants another order than that of the index. */
+/** Whether the request asks for an order other than ascending by key, which is the order of the index. */
 export function isSorted({ sortOrder, sortTarget }: RangeRequest): boolean {
   return sortTarget !== Target.KEY || sortOrder === Order.DESCEND;
 }
@@ -74,7 +80,7 @@ function passesFilters(request: RangeRequest, { state: { revision, create } }: F
   );
 }
 
-/** Equal keys stay in their order. The result may lack the keys beyond the limit. */
+/** A stable sort by the request's target. Keys beyond `limit` may be missing from the result. */
 function* sort(reader: Reader, found: Found[], { sortTarget, sortOrder }: RangeRequest, limit: number): Pages<Found[]> {
   if (sortTarget === Target.KEY) return found.reverse();
   const sign = sortOrder === Order.DESCEND ? -1 : 1;
@@ -95,7 +101,7 @@ interface Valued extends Found {
   readonly value: Uint8Array;
 }
 
-/** This is a merge sort, because the built-in sort cannot pause, and long values with a common beginning take it seconds. */
+/** A merge sort that can yield. The built-in sort cannot, and takes seconds on long values with a common prefix. */
 function* sortByValue(all: Valued[], sign: number, limit: number, pace: Pace): Pages<Valued[]> {
   if (all.length < 2) return all;
   const left = yield* sortByValue(all.slice(0, all.length >> 1), sign, limit, pace);

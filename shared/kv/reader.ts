@@ -1,4 +1,4 @@
-/** Reads the keys of a store as they were at one place in its history, while later commands go on. */
+/** Reads a store's keys as of one place in its history, while later commands continue to be applied. */
 import { keyAfter } from './bounds.ts';
 import type { KeyRange } from './bounds.ts';
 import { Refusal } from './errors.ts';
@@ -14,10 +14,12 @@ export interface Found {
   readonly state: KeyState;
 }
 
-/** Keys in order, a page at a time. The consumer pauses after each page; a page may be empty. */
+/**
+ * Yields keys in order, one page at a time. The consumer may let other work run after each page. A page may be empty.
+ */
 export type Pages<Summary = void> = Generator<readonly Found[], Summary, undefined>;
 
-/** Counting looks only at the index, so it takes this many keys between two pauses. */
+/** The number of keys that are counted between two yields. It is large because counting reads only the index. */
 const COUNTED_AT_ONCE = 20_000;
 const NO_KEYS: readonly Found[] = [];
 
@@ -34,7 +36,10 @@ export class Reader {
     this.place = place;
   }
 
-  /** A reader for the revision that a request names, where 0 is the present one. Throws a Refusal if it cannot be read. */
+  /**
+   * Returns a reader at the requested revision; 0 means the current one. Throws a Refusal if the revision is compacted
+   * or in the future.
+   */
   static at(store: StoreState, wanted = 0n): Reader {
     const { revision, compacted } = store.head;
     if (wanted > revision) throw new Refusal('mvcc: required revision is a future revision');
@@ -80,8 +85,8 @@ export class Reader {
   }
 
   /**
-   * Counts the keys of a paginated list that follow one of its pages. The page began with the key `first` and has `length` keys, and
-   * `next` is the first key after it.
+   * Counts the keys that follow one page of a paginated list, using the count cached for the previous page if possible.
+   * The page starts at the key `first` and has `length` keys; `next` is the first key after it.
    */
   *countRest(below: string, { first, length, next }: { first: string; length: number; next: string }): Pages<number> {
     const { counts } = this.store;
@@ -91,13 +96,16 @@ export class Reader {
     return rest;
   }
 
-  /** The event that made a state which this reader has found. It has the value. */
+  /** Returns the event, including the value, for a state that this reader returned. */
   eventOf(state: KeyState): Event {
     this.#requireReadable();
     return this.#generation.events.require(state);
   }
 
-  /** Returns the value of a state which this reader has found. The value is not copied, and is valid only until the next read. */
+  /**
+   * Returns the value for a state that this reader returned. The value is not copied, and is valid only until the next
+   * read.
+   */
   lendValue(state: KeyState): Uint8Array {
     this.#requireReadable();
     return this.#generation.events.lendValue(state);
@@ -119,10 +127,11 @@ export class Reader {
     if (this.#pace.isPauseAfter(event.size)) yield NO_KEYS;
     this.#requireReadable();
     const { events } = this.#generation;
-    // An event that created its key follows nothing, or a deletion that a sweep may have removed. Any other must follow an event.
+    // The predecessor of a key's creation may be missing: there was none, or it was a deletion that has been swept. Any
+    // other event must have one.
     const previous = event.version === 1 ? events.find(event.before) : events.require(event.before);
     if (previous === undefined || !isBefore(previous, this.place)) return previous;
-    // The result may be kept for long, so it must not hold on to the row.
+    // Copy only the metadata. The result may be kept for long, and the event would keep its whole row in memory.
     const { revision, sub, create, version, lease, size } = previous;
     return { revision, sub, create, version, lease, size };
   }
@@ -142,7 +151,7 @@ export function* eachKey<Summary>(pages: Pages<Summary>, visit: (found: Found) =
     const step = pages.next();
     if (step.done === true) return step.value;
     for (const found of step.value) visit(found);
-    // Most ranges have one page, and need no pause.
+    // Do not yield after a short first page, because most ranges have only that one.
     if (!isFirst || step.value === NO_KEYS || step.value.length >= PAGE) yield;
   }
 }

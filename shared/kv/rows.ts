@@ -17,22 +17,25 @@
 import { putUint32, uint32At } from '../base/bytes.ts';
 import type { Row } from '../machine/state-machine.ts';
 
-/** What a store needs of the replica that holds its rows. Reading a row with a wrong checksum throws. */
+/** The storage that the replica provides to a store. Reading a row with a wrong checksum throws. */
 export interface StoreRows {
-  /** A value that is lent is not copied, and is valid only until the next read. */
+  /** Reads a row. With `isLent`, the value is not copied, and is valid only until the next read. */
   get(key: Uint8Array, isLent?: boolean): Uint8Array | undefined;
-  /** The rows with from ≤ key < below, whatever this command has `set` or deleted. Leave the loop before yielding. */
+  /**
+   * Iterates over the rows with from ≤ key < below. Do not rely on it to reflect this command's `set` and `delete`
+   * calls. The caller must not yield to other work during the loop.
+   */
   range(from: Uint8Array, below: Uint8Array): Iterable<Row>;
   /** Adds a new row with the value `header` + `value`. It may reach the disk before its command has ended. */
   append(key: Uint8Array, header: Uint8Array, value: Uint8Array): void;
-  /** These two changes are saved together with the end of their command. */
+  /** Changes made with `set` and `delete` are saved atomically at the end of their command. */
   set(key: Uint8Array, value: Uint8Array): void;
   delete(key: Uint8Array): void;
-  /** Makes the error for a row that should be there and is not. Throwing it stops the log at this learner. */
+  /** Creates the error for a row that must exist but is missing. Throwing it stops the log at this learner. */
   damage(what: string): Error;
 }
 
-/** The byte after the generation in the key of a row. */
+/** The kind of a row, stored in its key as the byte after the generation. */
 export const KIND = {
   head: 0,
   member: 1,
@@ -46,10 +49,10 @@ export const KIND = {
   role: 9,
 } as const;
 
-/** The generation of the rows that belong to the store itself, whatever state it holds. */
+/** The generation number of rows that survive an install, such as the head and the members. */
 export const COMMON = 0;
 
-/** The generation and the kind come before the rest of a key. */
+/** The offset of the rest of a row's key, after four bytes of generation and one byte of kind. */
 export const REST_AT = 5;
 
 /** This key is above those of all generations. */

@@ -1,4 +1,4 @@
-/** Makes the records of a snapshot (`snapshot.ts`) from a store, part by part, while later commands go on. */
+/** Encodes a snapshot (`snapshot.ts`) of a store in parts, while later commands continue to be applied. */
 import { ByteWriter, putVarint, varintSize } from '../machine/bytes.ts';
 import type { Role, User } from '../wire/gen-store/etcd/auth.ts';
 import { inPieces } from './answer.ts';
@@ -16,15 +16,15 @@ const KEY_TAG = 0x2a;
 const NO_PASSWORD = new Uint8Array(0);
 
 export interface SnapshotOptions {
-  /** The time on the store's clock, from which follows what the leases have left. */
+  /** The current time on the lease clock, from which the remaining TTLs are computed. */
   readonly now: number;
   /** Whether the snapshot holds the hashes of passwords. */
   readonly withHashes: boolean;
 }
 
 /**
- * Yields the store as it is at this call, without the padding and the checksum, and undefined where it is time for a pause. The
- * generator throws a Refusal if the revision is swept before its end.
+ * Yields a snapshot of the store as of this call, without the padding and checksum. Yields undefined when the consumer
+ * should let other work run. Throws a Refusal if the revision is compacted and swept before the end.
  */
 export function snapshotParts(
   store: StoreState,

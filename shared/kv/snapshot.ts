@@ -1,9 +1,10 @@
 /**
- * A snapshot of a store as a file, and as the answer to etcd's `Snapshot`:
+ * The format of a store's snapshot, both as a file and in the response to etcd's `Snapshot`:
  *
- * `synod snapshot 1\n` the format and its version records each a varint with its length, and a SnapshotRecord
- * (proto/synod/store/v1/snapshot.proto) 1 to 512 zero bytes up to a multiple of 512, as clients of etcd expect 32 bytes
- * the SHA-256 of all before
+ * 1. `synod snapshot 1\n`, which names the format and its version.
+ * 2. The records, each a varint length and a SnapshotRecord (proto/synod/store/v1/snapshot.proto).
+ * 3. From 1 to 512 zero bytes, padding to a multiple of 512 as etcd's clients expect.
+ * 4. The SHA-256 of all preceding bytes.
  */
 import { SynodError } from '../base/errors.ts';
 import { decodeText } from '../base/text.ts';
@@ -17,9 +18,12 @@ export const CHECKSUM_BYTES = 32;
 const NAME = 'synod snapshot ';
 export const SNAPSHOT_START = new TextEncoder().encode(`${NAME}${String(SNAPSHOT_VERSION)}\n`);
 const BLOCK_BYTES = 512;
-/** No record is longer: keys and values together have up to 1.5 MiB in a store, and roles have 1,000 permissions. */
+/**
+ * The size limit of a record. It is ample: a key and its value total at most 1.5 MiB, and a role has at most 1,000
+ * permissions.
+ */
 const RECORD_BYTES_MAX = 8 * 1024 * 1024;
-/** Of the varint with a record's length. */
+/** The maximum size of the varint that holds a record's length. */
 const LENGTH_BYTES_MAX = 4;
 
 export type Recorded = NonNullable<SnapshotRecord['record']>;
@@ -29,23 +33,23 @@ export function writeRecord(to: ByteWriter, record: Recorded): void {
   to.varint(bytes.length).raw(bytes);
 }
 
-/** What follows the records of a snapshot that has so many bytes up to here. */
+/** Returns the zero padding for a snapshot that has `size` bytes up to the end of its records. */
 export function paddingAfter(size: number): Uint8Array {
   return new Uint8Array(BLOCK_BYTES - (size % BLOCK_BYTES));
 }
 
-/** Whether a snapshot may have so many bytes; one that was cut off mostly has not. */
+/** Whether `size` is a possible size for a complete snapshot. Most truncated snapshots fail this check. */
 export function isWhole(size: number): boolean {
   return size >= BLOCK_BYTES + CHECKSUM_BYTES && size % BLOCK_BYTES === CHECKSUM_BYTES;
 }
 
-/** Reads the records of a snapshot, piece by piece, without its checksum. */
+/** Parses the records of a snapshot incrementally. It does not verify the checksum. */
 export class SnapshotReader {
   #rest: Uint8Array = new Uint8Array(0);
   #hasBegun = false;
   #hasEnded = false;
 
-  /** The records that end in this piece. Throws INVALID_ARGUMENT for bytes that are no snapshot. */
+  /** Yields the records that this piece completes. Throws INVALID_ARGUMENT if the bytes are not a valid snapshot. */
   *read(piece: Uint8Array): Generator<Recorded, void, undefined> {
     this.#rest = this.#rest.length === 0 ? piece : new ByteWriter().raw(this.#rest).raw(piece).done();
     if (!this.#hasBegun && !this.#begin()) return;
@@ -66,7 +70,7 @@ export class SnapshotReader {
     }
   }
 
-  /** To be called after the last piece. Throws INVALID_ARGUMENT if more should follow. */
+  /** Call this after the last piece. Throws INVALID_ARGUMENT if the snapshot is truncated. */
   end(): void {
     if (!this.#hasEnded) throw damaged('ends too early');
   }
@@ -86,7 +90,7 @@ export class SnapshotReader {
     return true;
   }
 
-  /** The length of the next record; undefined while its bytes are not all here. */
+  /** Returns the length of the next record, or undefined if its varint is incomplete. */
   #length(): number | undefined {
     const end = this.#rest.subarray(0, LENGTH_BYTES_MAX).findIndex((byte) => byte < 128);
     if (end < 0 && this.#rest.length < LENGTH_BYTES_MAX) return undefined;

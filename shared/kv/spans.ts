@@ -1,20 +1,25 @@
-/** The keys that a user may read or write, packed into arrays: one user can have 100,000 permissions. */
+/**
+ * The key ranges (spans) that a user may read or write. They are packed into arrays, because one user can have 100,000
+ * permissions.
+ */
 import { compareBytes } from '../base/batch.ts';
 import { joined, partOf } from '../base/bytes.ts';
 import { partitionPoint } from '../base/search.ts';
 import type { Bounds } from './bounds.ts';
 
-/** The memory of an object without any span. */
+/** The estimated memory of an empty `Spans` object. */
 const SPANS_BYTES = 600;
 
 export class Spans {
-  /** `from` and `below` of each span, one after the other. */
+  /** The `from` and `below` keys of all spans, concatenated in order. */
   readonly #bytes: Uint8Array;
-  /** Where each of those begins. Only the last span can lack its `below`. */
+  /**
+   * The offsets of each span's `from` and `below` in `#bytes`. Only the last span can be open-ended and lack a `below`.
+   */
   readonly #from: Uint32Array;
   readonly #below: Uint32Array;
 
-  /** `granted`: in any order; they may overlap. */
+  /** The ranges in `granted` may overlap and be in any order. */
   constructor(granted: readonly Bounds[]) {
     const spans = merged(granted.toSorted((a, b) => compareBytes(a.from, b.from)));
     this.#bytes = joined(spans.flatMap(({ from, below }) => (below === undefined ? [from] : [from, below])));
@@ -33,7 +38,7 @@ export class Spans {
     return SPANS_BYTES + this.#bytes.length + this.#from.byteLength + this.#below.byteLength;
   }
 
-  /** Whether one of the spans holds all of the wanted one. */
+  /** Whether the given range lies entirely within one span. */
   covers({ from, below }: Bounds): boolean {
     if (this.#lastUpTo(from) < 0) return false;
     const end = this.endOf(from);
@@ -41,8 +46,8 @@ export class Spans {
   }
 
   /**
-   * How far the spans reach from a key on without a gap: the key itself if none holds it; undefined for all that
-   * follow.
+   * Returns the end of the span that contains `key`, or undefined if that span is open-ended. If no span contains it,
+   * returns `key` itself.
    */
   endOf(key: Uint8Array): Uint8Array | undefined {
     const at = this.#lastUpTo(key);
@@ -61,7 +66,7 @@ export class Spans {
   }
 }
 
-/** The same spans, in order and with gaps between them. `sorted`: by where they begin. */
+/** Merges ranges that overlap or touch. `sorted` must be sorted by `from`. */
 export function merged(sorted: readonly Bounds[]): readonly Bounds[] {
   const spans: Bounds[] = [];
   for (const span of sorted) {

@@ -1,4 +1,4 @@
-/** Puts the records of an install into the generation that it stages. Each function throws a Refusal for what no store can hold. */
+/** Adds the records of an install to its staged generation. Each function throws a Refusal for an invalid record. */
 import { LIMITS } from '../base/limits.ts';
 import { decodeText } from '../base/text.ts';
 import { encodeText } from '../machine/json.ts';
@@ -15,7 +15,7 @@ import type { Staged } from './state.ts';
 import { requireName, ROOT, sortByBytes } from './users.ts';
 import type { Users } from './users.ts';
 
-/** The most users that the answer to an install names. */
+/** Maximum number of users that an install's response lists as having no password. */
 const NAMED_USERS_MAX = 1_000;
 
 export function stageRecord(staged: Generation, progress: Staged, record: Recorded | undefined): void {
@@ -41,7 +41,10 @@ export function stageRecord(staged: Generation, progress: Staged, record: Record
   }
 }
 
-/** The change replaces what was staged for its key, so the generation has no history and does not grow with the changes. */
+/**
+ * Applies a put or deletion to the staged keys. It replaces the key's staged event, so the generation keeps no history
+ * and does not grow with the number of changes.
+ */
 export function stageChange(staged: Generation, progress: Staged, { type, kv = KeyValue.create() }: Event): void {
   const key = keyToText(kv.key);
   const before = staged.newest(key);
@@ -54,8 +57,8 @@ export function stageChange(staged: Generation, progress: Staged, { type, kv = K
 }
 
 /**
- * Completes the staged users. An install never opens a store: if login is on here, it stays on, and a user who comes without a
- * password keeps the one that it has here. Unless `rootHash` is empty, root gets that password.
+ * Finalizes the staged users. An install never turns authentication off: if it is on in this store, it stays on, and a
+ * staged user without a password keeps their current one. If `rootHash` is not empty, it becomes root's password hash.
  */
 export function settleUsers(
   staged: Users,
@@ -64,7 +67,8 @@ export function settleUsers(
   rootHash: string,
 ): { readonly auth: boolean; readonly withoutPassword: string[] } {
   if (live.isOn && !isOnAtSource) {
-    // Anybody may have made the users of a source without login, and given them any role. So those of this store stay instead.
+    // The source had authentication off, so anyone could have created its users and given them any role. Keep this
+    // store's users instead.
     staged.deleteAll();
     for (const name of live.names('role')) staged.putRole(live.role(name) as Role);
     for (const name of live.names('user')) staged.putUser(live.user(name) as User);
@@ -75,14 +79,15 @@ export function settleUsers(
   for (const name of staged.names('user')) {
     const user = staged.user(name) as User;
     if (user.password.length > 0 || user.options?.noPassword === true) continue;
-    // While login is off here, anybody may have set the password that the user has here.
+    // Do not keep the current password if authentication is off here, because anyone could have set it.
     const password = live.isOn ? live.user(name)?.password : undefined;
     if (password !== undefined && password.length > 0) staged.putUser({ ...user, password });
     else if (withoutPassword.length < NAMED_USERS_MAX) withoutPassword.push(name);
   }
   const auth = isOnAtSource || live.isOn;
   if (auth && staged.user(ROOT)?.roles.includes(ROOT) !== true) throw new Refusal('root user does not have root role');
-  // The higher revision refuses changes that the replaced permissions allowed, and that are still on their way.
+  // Raise the auth revision, so that requests still in flight that were authorized under the old permissions are
+  // refused.
   staged.restart(auth, live.revision + 1);
   return { auth, withoutPassword };
 }
@@ -93,7 +98,8 @@ function stageKey(staged: Generation, progress: Staged, kv: KeyValue): void {
   const isInRange = (number: bigint): boolean => number >= 1n && number <= LIMITS.firstRevisionMax;
   if (![createRevision, modRevision, version].every(isInRange) || createRevision > modRevision)
     throw new Refusal('a revision or version of the install is out of range');
-  // Keys may share a revision. Nobody can watch that revision any more, so any numbers that differ will do for their order.
+  // Several keys may share a revision. No client can watch that revision any more, so their `sub` only needs to be
+  // unique.
   const place = { revision: Number(modRevision), sub: progress.events++ % 2 ** 32 };
   const state = { ...place, create: Number(createRevision), version: Number(version), lease, size: value.length };
   staged.events.insert({ ...state, ...NO_AUTHOR, before: NOWHERE, operation: 0, key, value });
@@ -101,14 +107,14 @@ function stageKey(staged: Generation, progress: Staged, kv: KeyValue): void {
   progress.revision = Math.max(progress.revision, state.revision);
 }
 
-/** A role that comes again gets the new permissions as well. */
+/** Stages a role. If it is already staged, the new permissions are added to it. */
 function stageRole(users: Users, role: Role): void {
   const name = decodeText(role.name);
   requireName(name, 'role');
   users.putRole({ ...role, keyPermission: [...(users.role(name)?.keyPermission ?? []), ...role.keyPermission] });
 }
 
-/** A user that comes again gets the new roles as well. */
+/** Stages a user. If the user is already staged, the new roles are added to the existing ones. */
 function stageUser(users: Users, user: User): void {
   const name = decodeText(user.name);
   requireName(name, 'user');

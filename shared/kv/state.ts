@@ -1,4 +1,4 @@
-/** Everything that a store holds in memory. It follows from the store's rows, and only commands change it. */
+/** The in-memory state of a store. It is derived from the store's rows, and only commands change it. */
 import { decodeJson, encodeJson } from '../machine/json.ts';
 import { RemainingCounts } from './counts.ts';
 import { Refusal } from './errors.ts';
@@ -11,19 +11,19 @@ import { COMMON, END_OF_ROWS, generationIn, KIND, kindIn, rowKey } from './rows.
 import type { StoreRows } from './rows.ts';
 import { Pace } from './steps.ts';
 
-/** How far the installs of a store have come. */
+/** The progress of a store's installs, which is saved as one JSON row. */
 export interface Installs {
-  /** The number of the last install that began. Its generation has the next higher number. */
+  /** The number of the most recently started install. Its generation has the number `last + 1`. */
   last: number;
-  /** That install, while it is under way. */
+  /** The progress of that install, until it is published or discarded. */
   staged?: Staged | undefined;
-  /** The last install that was published, with its answer, in case the step is sent again. */
+  /** The last published install and its response, kept in case the publish step is retried. */
   published?: { readonly id: number; readonly answer: unknown };
 }
 
 export interface Staged {
   readonly replace: boolean;
-  /** The time on the store's clock at which the staged leases begin. */
+  /** The time on the lease clock from which the TTLs of the staged leases run. */
   readonly clock: number;
   /** How many parts and events have arrived. */
   parts: number;
@@ -38,12 +38,14 @@ export class StoreState {
   readonly rows: StoreRows;
   readonly members: Members;
   readonly counts = new RemainingCounts();
-  /** All work of applying commands counts towards the same pauses, because a command may hold many requests of middle size. */
+  /**
+   * Decides when applying must yield. All requests share it, because many medium-sized requests in one command add up.
+   */
   readonly pace = new Pace();
   head: Head = newHead();
-  /** What clients see. */
+  /** The generation that clients see. */
   live: Generation;
-  /** What an install has staged so far. */
+  /** The generation that an install is filling, if one is in progress. */
   staged: Generation | undefined;
   installs: Installs = { last: 0 };
   /** True while a request has written events that it has not published yet. */
@@ -61,7 +63,10 @@ export class StoreState {
     return this.live.memoryBytes + (this.staged?.memoryBytes ?? 0);
   }
 
-  /** The rows of the store itself come first, and say which generations count. Rows of others are waiting to be swept. */
+  /**
+   * Loads one row at startup. The rows of generation 0 come first, and say which generations are live and staged. Rows
+   * of other generations are ignored until they are swept.
+   */
   loadRow(key: Uint8Array, value: Uint8Array): void {
     const generation = generationIn(key);
     if (generation === this.live.number) this.live.loadRow(key, value);
@@ -77,18 +82,22 @@ export class StoreState {
   }
 
   saveInstalls(): void {
-    // The row must be the same at all learners, and the order of properties depends on when this one was loaded.
+    // List the properties in a fixed order. The row must be identical at all learners, but the object's own order
+    // depends on whether it was loaded from disk.
     const { last, staged, published } = this.installs;
     this.rows.set(INSTALLS_KEY, encodeJson({ last, staged, published }));
   }
 
-  /** The replica has replaced or dropped these rows, so reads that are under way must end. */
+  /** Call this when the replica replaces or drops the store's rows. Reads in progress then fail. */
   close(): void {
     this.#isClosed = true;
     this.isChanging = false;
   }
 
-  /** A long read calls this after each pause. Throws a Refusal once events are gone that a reader of `place` may need. */
+  /**
+   * Throws a Refusal if events that a reader at `place` may need have been removed. A long read calls this after each
+   * yield.
+   */
   requireReadable(generation: Generation, place: Place): void {
     if (this.#isClosed || generation !== this.live || this.head.sweepAt.revision >= place.revision)
       throw new Refusal('mvcc: required revision has been compacted');
@@ -96,8 +105,8 @@ export class StoreState {
 }
 
 /**
- * The ranges of rows that a crash in the middle of a command may have left above the saved head. The command is applied again
- * after the start, and until then its events must not be there.
+ * Returns the row ranges in which a crash during a command may have left events above the saved revision. They must be
+ * deleted at startup, before that command is applied again.
  */
 export function unpublishedEvents(rows: Pick<StoreRows, 'get'>): [from: Uint8Array, below: Uint8Array][] {
   const [headRow, installsRow] = [rows.get(HEAD_KEY), rows.get(INSTALLS_KEY)];
@@ -109,7 +118,8 @@ export function unpublishedEvents(rows: Pick<StoreRows, 'get'>): [from: Uint8Arr
     return [rowKey(generation, KIND.event, first), rowKey(generation, KIND.event + 1)];
   };
   const ranges = [above(head.generation, head.revision)];
-  // The same command may have published an install, even one that it began, and then written keys in the new generation.
+  // The interrupted command may also have published an install, even one that it started itself, and then written keys
+  // in the new generation.
   if (staged !== undefined) ranges.push(above(last + 1, staged.revision));
   return [...ranges, [rowKey(last + 2, 0), END_OF_ROWS]];
 }

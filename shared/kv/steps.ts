@@ -3,16 +3,16 @@
  */
 export type Steps<T> = Generator<void, T, undefined>;
 
-/** How many keys are looked at between two pauses. */
+/** The number of keys that are processed between two yields. */
 export const PAGE = 500;
 
 const PAUSE_BYTES = 1024 * 1024;
 
-/** Tells when it is time for a pause while rows of any size are read or written. */
+/** Decides when a long operation should yield: after about 1 MiB or `PAGE` rows of work. */
 export class Pace {
   #bytes = 0;
 
-  /** Counts work at a place that cannot pause. */
+  /** Records work in code that cannot yield itself. */
   add(bytes: number, rows = 1): void {
     this.#bytes += bytes + (rows * PAUSE_BYTES) / PAGE;
   }
@@ -25,7 +25,7 @@ export class Pace {
   }
 }
 
-/** Does the work without pauses. */
+/** Runs a generator to its end without yielding to other work, and returns its result. */
 export function atOnce<T>(work: { next(): IteratorResult<unknown, T> }): T {
   for (;;) {
     const step = work.next();

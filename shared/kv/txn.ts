@@ -1,6 +1,6 @@
 /**
- * etcd's `Txn`. All comparisons, those of inner transactions included, see the store as it was before. Then the chosen branch is
- * checked as a whole (`limits.ts`), and only then does anything change.
+ * etcd's `Txn`. All comparisons, including those of nested transactions, see the store as it was before the
+ * transaction. The chosen branch is then validated as a whole (`limits.ts`) before anything changes.
  */
 import { compareBytes } from '../base/batch.ts';
 import { Compare_CompareResult as Wanted, Compare_CompareTarget as Target } from '../wire/gen-store/etcd/rpc.ts';
@@ -22,12 +22,18 @@ export interface Operation {
   readonly request: RequestOp['request'];
   /** The chosen branch, if the operation is a transaction. */
   readonly inner: Branch | undefined;
-  /** How many events the transaction had written before this operation, and after it. The answer is read from those places. */
+  /**
+   * The number of events that the transaction had written before and after this operation. The response is read from
+   * those places in the history.
+   */
   before: number;
   after: number;
 }
 
-/** It is told the size of the value, or 0, for each key that a comparison looks at. It may throw a Refusal. */
+/**
+ * Called for each key that a comparison examines, with the size of its value if that is compared, and otherwise 0. It
+ * may throw a Refusal.
+ */
 export type Look = (valueBytes: number) => void;
 
 const NO_VALUE = new Uint8Array(0);
@@ -57,7 +63,10 @@ export function flatten({ operations }: Branch): readonly Operation[] {
   return operations.flatMap((operation) => (operation.inner === undefined ? operation : flatten(operation.inner)));
 }
 
-/** Ranges change nothing, so only the learner that answers reads them, afterwards. */
+/**
+ * Runs the puts and deletions. Ranges are skipped: they change nothing, so only the responding learner reads them,
+ * afterwards.
+ */
 export function* runOperations(writer: Writer, operations: readonly Operation[]): Steps<void> {
   for (const operation of operations) {
     const { request } = operation;
@@ -68,7 +77,10 @@ export function* runOperations(writer: Writer, operations: readonly Operation[])
   }
 }
 
-/** Whether every key of the range compares as wanted. An absent key compares as 0, except that its value never compares. */
+/**
+ * Whether the comparison holds for every key in its range. For an absent key, numeric targets count as 0, and a value
+ * comparison always fails.
+ */
 function* holds(reader: Reader, compare: Compare, look: Look | undefined): Steps<boolean> {
   const readsValue = compare.target === Target.VALUE;
   const pace = new Pace();
@@ -80,7 +92,7 @@ function* holds(reader: Reader, compare: Compare, look: Look | undefined): Steps
       if (!isAsWanted(compare, state, readsValue ? reader.lendValue(state) : NO_VALUE)) return false;
       if (pace.isPauseAfter(readsValue ? state.size : 0)) yield;
     }
-    // A page of deleted keys is empty, and has taken its time all the same.
+    // Count work even for an empty page, because scanning deleted keys takes time too.
     if (compare.rangeEnd.length > 0 && pace.isPauseAfter(0, PAGE / 10)) yield;
   }
   return !isEmpty || (!readsValue && isAsWanted(compare, ABSENT, NO_VALUE));
@@ -102,7 +114,10 @@ function isAsWanted(compare: Compare, state: KeyState, value: Uint8Array): boole
   }
 }
 
-/** How the key compares with the operand. An operand that belongs to another target counts as 0 or as empty. */
+/**
+ * Compares the key's target field with the operand, and returns a negative, zero or positive number. An operand of the
+ * wrong type counts as 0 or empty.
+ */
 function orderOf({ target, targetUnion }: Compare, state: KeyState, value: Uint8Array): number {
   const compareWith = (name: 'version' | 'createRevision' | 'modRevision' | 'lease', own: number | bigint): number => {
     const wanted = targetUnion?.$case === name ? targetUnion.value : 0n;

@@ -1,4 +1,7 @@
-/** The users, roles and permissions of a store, as in etcd. Every change either throws a Refusal or takes effect whole. */
+/**
+ * The users, roles and permissions of a store, as in etcd. Every change is atomic: it either throws a Refusal or takes
+ * full effect.
+ */
 import { compareBytes } from '../base/batch.ts';
 import { copyOf } from '../base/bytes.ts';
 import { decodeText } from '../base/text.ts';
@@ -20,20 +23,29 @@ export const GRANTS_MAX = 1_000;
 /** All users and roles are in memory, and the quota does not count them, so they have a limit of their own. */
 export const USERS_BYTES_MAX = 8 * 1024 * 1024;
 
-/** Towards that limit, a user or role counts its row, and these bytes for itself and for each of its grants. */
+/**
+ * The bytes that count towards `USERS_BYTES_MAX` in addition to the encoded size: for each user or role, and for each
+ * of its roles or permissions.
+ */
 const OVERHEAD = { record: 128, grant: 64 };
 const EVERYTHING = new Spans([{ from: new Uint8Array(0), below: undefined }]);
 
 interface Account extends User {
-  /** The revision at which the password was set. Earlier logins have ended. */
+  /** The auth revision at which the password was set. Logins from before then are invalid. */
   readonly passwordSince: number;
 }
 
 export class Users {
   isOn = false;
-  /** It rises with every change. A change of keys is refused if its caller was identified at an earlier revision. */
+  /**
+   * The auth revision, which increases with every change to users or roles. A write is refused if its caller was
+   * authenticated at an earlier one.
+   */
   revision = 1;
-  /** Logins from before this revision have ended, because login was switched off or an install replaced all users. */
+  /**
+   * Logins from before this auth revision are invalid, because authentication was turned off or an install replaced all
+   * users.
+   */
   #loginsSince = 0;
   readonly #rows: StoreRows;
   readonly #generation: number;
@@ -57,20 +69,21 @@ export class Users {
     return this.#roles.get(name);
   }
 
-  /** The names are in the order of their bytes. */
+  /** Returns the names of all users or roles, sorted by their UTF-8 bytes. */
   names(kind: 'user' | 'role'): string[] {
     return sortByBytes(kind === 'user' ? this.#users.keys() : this.#roles.keys());
   }
 
-  /** Whether a login that happened at this revision is still good. */
+  /** Whether a login that happened at this auth revision is still valid. */
   isLoggedIn(name: string, revision: number): boolean {
     return revision >= Math.max(this.#loginsSince, this.#users.get(name)?.passwordSince ?? Infinity);
   }
 
-  /** The keys that a user may read, or write. */
+  /** Returns the key ranges for which a user has this type of permission. */
   allowed(name: string, { roles }: User, type: Permission_Type): Spans {
     if (roles.includes(ROOT)) return EVERYTHING;
-    // Thousands of users may share one large role, so the cache could grow far beyond the roles themselves.
+    // Limit the cache. Thousands of users may share one large role, so it could grow far larger than the roles
+    // themselves.
     if (this.#allowedBytes > 2 * USERS_BYTES_MAX) this.#forgetAllowed();
     return this.#allowed.getOrInsertComputed(`${type} ${name}`, () => {
       const permissions = roles.flatMap((role) => this.#roles.get(role)?.keyPermission ?? []);
@@ -95,7 +108,10 @@ export class Users {
     this.#saveLogin();
   }
 
-  /** Switches login on, with this user as a second root. Users that have to be added get no password, so only a certificate names them. */
+  /**
+   * Turns authentication on, with `owner` as a second user with the role `root`. Users that this creates have no
+   * password, so they can authenticate only with a certificate.
+   */
   enableFor(owner: string): void {
     if (this.isOn) return;
     if (!this.#roles.has(ROOT)) this.addRole({ name: ROOT });
@@ -111,16 +127,17 @@ export class Users {
     if (this.isOn) this.restart(false, this.revision + 1);
   }
 
-  /** Ends all logins, and continues at this revision. */
+  /** Invalidates all logins, and sets the auth revision and whether authentication is on. */
   restart(isOn: boolean, revision: number): void {
     this.isOn = isOn;
     this.revision = this.#loginsSince = revision;
-    // An install has staged these users under revisions of its own, which may be higher.
+    // An install stages users under its own auth revisions, which may be higher. Lower them, or new logins would count
+    // as invalid.
     for (const [name, user] of this.#users) if (user.passwordSince > revision) this.#writeUser(name, user, revision);
     this.#saveLogin();
   }
 
-  /** The learner that was asked has replaced the password by its hash. */
+  /** The request contains only the password's hash, which the proposing learner has computed. */
   addUser({ name, options, hashedPassword }: Rpc.AuthUserAddRequest): void {
     requireName(name, 'user');
     if (this.#users.has(name)) throw new Refusal('user name already exists');
@@ -186,7 +203,10 @@ export class Users {
     this.putRole({ ...role, keyPermission });
   }
 
-  /** Adds or replaces a user. Without `passwordSince`, the password counts as new, which ends the user's logins. */
+  /**
+   * Adds or replaces a user. If `passwordSince` is omitted, the password counts as new, which invalidates the user's
+   * logins.
+   */
   putUser(user: User, passwordSince = this.revision + 1): void {
     if (user.roles.length > GRANTS_MAX) throw new Refusal('request is too large');
     this.#writeUser(decodeText(user.name), user, passwordSince);
@@ -200,7 +220,10 @@ export class Users {
     this.#changed();
   }
 
-  /** Fills an empty store from one of an earlier layout. The limits do not apply, because that store may have had none. */
+  /**
+   * Fills an empty store with the users of one in the old layout. The limits are not enforced, because the old store
+   * may predate them.
+   */
   restore(old: { isOn: boolean; revision: number; roles: readonly Role[]; users: readonly User[] }): void {
     for (const role of old.roles) this.#write(KIND.role, decodeText(role.name), Role.encode(role).finish());
     for (const user of old.users) this.#write(KIND.user, decodeText(user.name), encodeAccount(user, 0));
@@ -215,7 +238,10 @@ export class Users {
 
   // ── rows ───────────────────────────────────────────────────────────────────────────────────────────────────────────
 
-  /** What stays in memory is decoded from a copy of its row: a view of a command would keep the whole command alive. */
+  /**
+   * Loads one row. It is copied before decoding, because the decoded fields stay in memory and would otherwise keep a
+   * whole command alive.
+   */
   loadRow(key: Uint8Array, value: Uint8Array): void {
     const from = new ByteReader(copyOf(value), 'a user or role of the store');
     if (kindIn(key) === KIND.login) {
@@ -243,7 +269,10 @@ export class Users {
     this.#write(KIND.role, name, role && Role.encode(role).finish());
   }
 
-  /** Stops counting a record that is being replaced. Throws a Refusal if its successor does not fit. */
+  /**
+   * Subtracts the size of a record that is about to be replaced. Throws a Refusal if the replacement would exceed the
+   * limit.
+   */
   #release(bytes: number, successorBytes: number): void {
     if (successorBytes > bytes && this.#bytes - bytes + successorBytes > USERS_BYTES_MAX)
       throw new Refusal('too many users, roles and permissions');
@@ -291,7 +320,7 @@ export function requireName(name: string, kind: 'user' | 'role'): void {
   if (encodeText(name).length > NAME_BYTES_MAX) throw new Refusal('request is too large');
 }
 
-/** Sorts names as etcd does, by their UTF-8, which differs from JavaScript's order beyond the basic plane. */
+/** Sorts names by their UTF-8 bytes, as etcd does. JavaScript's UTF-16 order differs for characters above U+FFFF. */
 export function sortByBytes(names: Iterable<string>): string[] {
   const encoded = Array.from(names, (name) => ({ name, bytes: encodeText(name) }));
   return encoded.sort((a, b) => compareBytes(a.bytes, b.bytes)).map(({ name }) => name);

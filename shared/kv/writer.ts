@@ -1,6 +1,6 @@
 /**
- * Writes the changes of one request, which share one revision. Readers see none of them before `publish`. Nothing can be undone, so
- * the caller must have found every reason to refuse the request before the first change.
+ * Writes the changes of one request, which share one revision. Readers see none of them until `publish`. There is no
+ * rollback, so the caller must finish all validation before the first change.
  */
 import type { PutRequest } from '../wire/gen-store/etcd/rpc.ts';
 import { keyToBytes, keyToText } from './bounds.ts';
@@ -13,7 +13,7 @@ import type { Steps } from './steps.ts';
 const NO_VALUE = new Uint8Array(0);
 
 export class Writer {
-  /** How many events it has written. */
+  /** The number of events written so far. */
   changes = 0;
   readonly #store: StoreState;
   readonly #author: Author;
@@ -70,7 +70,9 @@ export class Writer {
     this.#operation++;
   }
 
-  /** A request that has changed no key gets no revision. */
+  /**
+   * Makes the changes visible by incrementing the revision. A request that changed no key does not get a new revision.
+   */
   publish(): void {
     if (this.changes > 0) this.#store.head.revision++;
     this.#store.isChanging = false;

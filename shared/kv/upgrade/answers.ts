@@ -1,6 +1,6 @@
 /**
- * Every learner builds the answers to the requests of a command, so they have a limit. It counts before anything
- * changes, by the sizes that the rows of keys name.
+ * Enforces the limits on response size and rows read for commands up to version 9. Every learner built the responses to
+ * those commands, so their size was limited. It is computed from the keys' metadata before anything changes.
  */
 import { compareBytes } from '../../base/batch.ts';
 import { partitionPoint } from '../../base/search.ts';
@@ -20,45 +20,44 @@ import { eachKey, sizeOfKey, stateOf } from './reading.ts';
 import type { AnswerRows, Found } from './reading.ts';
 import type { Work } from './work.ts';
 
-/** Of one request, and of all requests of a command. */
+/** Maximum response bytes for one request, and for all requests of a command together. */
 const BYTES_MAX = 16 * 1024 * 1024;
 const COMMAND_BYTES_MAX = 32 * 1024 * 1024;
 
 /**
- * Rows that a transaction, and all of a command, may look at before it changes anything: those of all its ranges,
- * whether they are answered or counted. Up to version 8, also those of its deletions, and of keys that were deleted
- * before.
+ * Maximum rows that one transaction, and a whole command, may read before changing anything. This counts the rows of
+ * all ranges, even count-only ones. Up to version 8, it also counts the rows of deletions and of already deleted keys.
  */
 const ROWS_MAX = 100_000;
 const COMMAND_ROWS_MAX = 200_000;
-/**
- * One that is looked up takes as long as so many that are read in order, and as one more for each so many bytes of a
- * large value.
- */
+/** The cost of a point lookup, in sequentially read rows. A large value costs one more row per `ROW_BYTES`. */
 const LOOKUP = 10;
 const ROW_BYTES = 1024;
 const ROW_BYTES_BEFORE_3 = 4 * 1024;
 /**
- * What each operation may look at whatever the others of the command do, so that nobody can have ordinary ones refused.
- * The budget of the command limits these rows (`work.ts`).
+ * The rows that each operation may read without counting against the command's limit, so that expensive requests cannot
+ * get ordinary ones refused. The work budget (`work.ts`) still covers these rows.
  */
 const FREE = 4 * LOOKUP;
-/** Rows between two pauses, where each range is too short for a pause of its own. */
+/** Yield after this many rows, summed over ranges that are each too short to yield on their own. */
 const PAUSE_ROWS = 2_500;
 
 /**
- * Keys that one command may delete without marks: all its changes are in memory until its end, some kilobytes for each
- * key. A single short key counts only for others.
+ * Maximum keys that one command may delete without marks, because its changes stay in memory until it ends, at a few
+ * kilobytes per key. A deletion of one short key counts towards the limit but is never refused.
  */
 const DELETED_MAX = 20_000;
 
-/** What a request needs of what its command has. */
+/** The resources that one request needs from its command's limits. */
 interface Size {
-  /** Of its answer. */
+  /** The size of the response in bytes. */
   readonly bytes: number;
-  /** Keys that it deletes; long ones count as several. */
+  /** The number of keys that the request deletes. A long key counts as several. */
   readonly deleted: number;
-  /** Rows that its ranges look at because it puts them itself: they are not there yet when the others are counted. */
+  /**
+   * The rows that the request's ranges will read because the request itself puts them. They do not exist yet when the
+   * other rows are counted.
+   */
   readonly ownRows?: number;
 }
 
@@ -69,14 +68,15 @@ export class Answers {
   #sincePause = 0;
   readonly #work: Work;
   readonly #rowBytes: number;
-  /** Rows that a deletion may look at. It goes through its range twice. */
+  /** Maximum rows that a deletion may read. A deletion scans its range twice. */
   readonly #deletionRowsMax: number;
   /**
-   * Whether the keys of revoked leases count, and `ownRows`. Commands of version 1 must keep the results that they had.
+   * Whether the keys of revoked leases and `ownRows` count against the limits. False for version 1, whose commands must
+   * keep their original results.
    */
   readonly countsAll: boolean;
   readonly version: number;
-  /** A deletion of more keys, by their weights, leaves a mark. */
+  /** A deletion whose keys weigh more than this (see `weightOf`) leaves a mark instead of deleting them one by one. */
   readonly markAbove: number;
 
   constructor(version: number, work: Work, markAbove = MARK_ABOVE) {
@@ -88,14 +88,14 @@ export class Answers {
     this.countsAll = version >= 2;
   }
 
-  /** Whether many rows were looked at since this was last true. */
+  /** Whether enough rows have been read since the last true result that the caller should yield. */
   isTimeToPause(): boolean {
     if (this.#sincePause < PAUSE_ROWS) return false;
     this.#sincePause = 0;
     return true;
   }
 
-  /** Throws a Refusal if there is no room. */
+  /** Charges a request against the limits, or throws a Refusal if it exceeds them. */
   take({ bytes, deleted, ownRows: own = 0 }: Size): void {
     const ownRows = this.countsAll ? own : 0;
     if (bytes > BYTES_MAX || deleted > DELETED_MAX || ownRows > ROWS_MAX) throw new Refusal('request is too large');
@@ -109,8 +109,8 @@ export class Answers {
   }
 
   /**
-   * The same for the operations of a request. If their deletions are to leave marks, it returns what it has counted of
-   * them. `looked`: the rows, from `limited` or `counted`.
+   * Like `take`, but computes the size from a request's operations. If its deletions are large enough to leave marks,
+   * returns their extents. `looked` is the wrapper from `limited` or `counted`.
    */
   *takeFor(rows: ReadableRows, looked: AnswerRows, head: Head, ops: readonly RequestOp[]): Steps<Extents | undefined> {
     if (this.version < ATOMIC_VERSION || !ops.some(({ request }) => request?.$case === 'requestDeleteRange')) {
@@ -126,7 +126,7 @@ export class Answers {
     return isLarge ? extents : undefined;
   }
 
-  /** The same rows for a transaction of so many operations, until too many were looked at; then it throws a Refusal. */
+  /** Wraps `rows` for a transaction with `ops` operations, so that reading too many rows throws a Refusal. */
   limited(rows: ReadableRows, ops: number): AnswerRows {
     let looked = 0;
     const look = (cost: number): void => {
@@ -156,7 +156,7 @@ export class Answers {
       },
     };
     if (this.version < ATOMIC_VERSION) return limited;
-    // Only the keys that it finds count, not those that were deleted.
+    // From version 9 on, only keys that are found count, and not the rows of deleted keys.
     const hold = (): void => {
       look(1);
     };
@@ -164,8 +164,8 @@ export class Answers {
   }
 
   /**
-   * The same rows for a deletion, which throw a Refusal if it, or those before it in the command, looked at too
-   * many. To be used for reading before the first change. From version 9 on, only its keys have a limit.
+   * Wraps `rows` for a deletion, so that a Refusal is thrown if it or the command has read too many rows. Use it only
+   * for reads before the first change. From version 9 on, only the number of deleted keys is limited.
    */
   counted(rows: WritableRows): WritableRows {
     if (this.version >= ATOMIC_VERSION) return rows;
@@ -197,12 +197,12 @@ export class Answers {
   }
 }
 
-/** The answer to a put, or the value that it copies. */
+/** Returns the bytes of the previous value that a put returns (`prev_kv`) or copies (`ignore_value`). */
 export function bytesOfPut(rows: ReadableRows, head: Head, { key, prevKv, ignoreValue }: PutRequest): number {
   return prevKv || ignoreValue ? sizeOfKey(key, stateOf(rows, head, key)?.size ?? 0) : 0;
 }
 
-/** The answers to these operations, at most, with the values that they copy. */
+/** Returns an upper bound on the resources that these operations need, including the values that they copy. */
 function* sizeOf(rows: AnswerRows, head: Head, ops: readonly RequestOp[]): Steps<Size> {
   const { revision } = head;
   let bytes = 0;
@@ -221,7 +221,7 @@ function* sizeOf(rows: AnswerRows, head: Head, ops: readonly RequestOp[]): Steps
     if (request?.$case === 'requestRange') {
       const { countOnly, key, rangeEnd } = request.value;
       bytes += yield* sizeOfRange(rows, head, request.value);
-      // It may look at what is put beside it, and answer with that.
+      // The range may also read and return keys that the same request puts.
       keysIn ??= sizesWithin(written.map((each) => ({ key: each.key, size: 1 })));
       ownRows += Math.max(0, keysIn(boundsOf(key, rangeEnd)) - FREE);
       if (!countOnly) bytes += (writtenIn ??= sizesWithin(written))(boundsOf(key, rangeEnd));
@@ -240,7 +240,7 @@ interface Written {
   readonly size: number;
 }
 
-/** Tells the size of all that is written within some bounds. */
+/** Returns a function that sums the sizes of the written keys within given bounds. */
 function sizesWithin(written: Written[]): (bounds: Bounds) => number {
   written.sort((a, b) => compareBytes(a.key, b.key));
   const sums = [0];
@@ -255,13 +255,13 @@ function* sizeOfRange(rows: AnswerRows, head: Head, request: RangeRequest): Step
   const now = head.revision;
   const revision = request.revision > 0n && request.revision < now ? Number(request.revision) : now;
   const sizes: number[] = [];
-  // Whoever sorts by values has all of them in memory, however few are answered.
+  // Sorting by value holds all values in memory, however few are returned.
   const readsAll = request.sortTarget === Target.VALUE;
   yield* eachKey(rows, head, boundsOf(request.key, request.rangeEnd), revision, ({ key, state }: Found) => {
     rows.hold?.();
     if (!request.countOnly) sizes.push(sizeOfKey(key, request.keysOnly && !readsAll ? 0 : state.size));
   });
-  // Whatever the order is by which the first ones are chosen.
+  // With a limit, assume the worst case: the sort order may select the largest keys.
   const limit = request.limit > 0n && !readsAll ? Number(request.limit) : Infinity;
   const largest = sizes.length > limit ? sizes.sort((a, b) => b - a).slice(0, limit) : sizes;
   return largest.reduce((sum, size) => sum + size, 0);

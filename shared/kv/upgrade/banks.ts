@@ -1,9 +1,9 @@
 /**
- * A store has two banks of rows for its keys, leases and users. Clients see the live one. The idle one is empty, or
- * holds a state that is being installed, or one that was replaced and is being removed. So one change of the head
- * replaces everything at once.
+ * An old store has two banks of rows for its keys, leases and users. Clients see the live bank. The idle bank is empty,
+ * or holds a state that is being installed, or a replaced state that is being removed. Flipping one flag in the head
+ * thus replaces everything atomically.
  *
- * The rows of the lower bank are named as in `rows.ts`; in the upper one, their kind is `UPPER` higher.
+ * Row keys in the lower bank are as described in `rows.ts`. In the upper bank, `UPPER` is added to their first byte.
  */
 import type { ReadableRows, Row, WritableRows } from '../../machine/state-machine.ts';
 import { readHead } from './head.ts';
@@ -12,19 +12,19 @@ import { KIND } from './rows.ts';
 import { readableWithTrie, writableWithTrie } from './trie.ts';
 
 const UPPER = 128;
-/** These belong to the store itself, whatever state it holds. In ascending order. */
+/** The kinds of rows that belong to neither bank, in ascending order. */
 const COMMON: readonly number[] = [KIND.head, KIND.alarm, KIND.member, KIND.install, KIND.leader];
-/** What one call of `clearIdle` removes. Part of what its commands mean: never change it. */
+/** The most that one call of `clearIdle` removes. It determines the effect of a command, so it must not change. */
 const CLEARED = { rows: 4_000, bytes: 4 * 1024 * 1024 };
 
-/** The rows that clients see. */
+/** Returns a read-only view of the live bank. */
 export function liveRows(all: ReadableRows): ReadableRows {
   const { isUpper, hasTrie } = readHead(all);
   const rows = isUpper ? upper(all) : all;
   return hasTrie ? readableWithTrie(rows) : rows;
 }
 
-/** The same for a command. They follow the head when it changes the bank. */
+/** Returns a writable view of the live bank. The view follows `head.isUpper` if a command switches banks. */
 export function liveRowsOf(all: WritableRows, head: Head): WritableRows {
   return writableWithTrie(writable(all, head, true), head);
 }
@@ -48,12 +48,12 @@ export function clearIdle(all: WritableRows, head: Head): void {
   head.hasLeftovers = isEnough();
 }
 
-/** The name under which a row is stored. */
+/** Returns the key under which a row is stored in the given bank. */
 export function storedKey(key: Uint8Array, isUpper: boolean): Uint8Array {
   return isUpper && !isCommon(key) ? shifted(key, UPPER) : key;
 }
 
-/** The way back. `isUpper` is undefined for a row of no bank. */
+/** The inverse of `storedKey`. `isUpper` is undefined for a row that belongs to neither bank. */
 export function bankOf(stored: Uint8Array): { readonly key: Uint8Array; readonly isUpper: boolean | undefined } {
   if (isCommon(stored)) return { key: stored, isUpper: undefined };
   const isUpper = (stored[0] ?? 0) >= UPPER;
@@ -85,7 +85,7 @@ function writable(all: WritableRows, head: Head, isLive: boolean): WritableRows 
   };
 }
 
-/** A range must lie within one kind of rows. */
+/** Reads a range of one bank. The range must not span several kinds of rows. */
 function rangeIn(all: ReadableRows, isUpper: boolean, from: Uint8Array, below: Uint8Array | undefined): Iterable<Row> {
   return isUpper && !isCommon(from) ? upperRange(all, from, below) : all.range(from, below);
 }

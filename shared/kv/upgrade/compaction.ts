@@ -1,6 +1,6 @@
 /**
- * A compaction takes effect for readers at once. What it made superfluous goes later, a few events at a time, by
- * commands of the log: so the rows are the same at all learners after every command, and writes never wait for long.
+ * Compaction of an old store. Readers lose access to the compacted revisions immediately. Later commands remove the
+ * obsolete events a few at a time, so all learners have the same rows after every command, and writes never wait long.
  */
 import type { WritableRows } from '../../machine/state-machine.ts';
 import { Refusal } from '../errors.ts';
@@ -11,20 +11,25 @@ import { eventAt, newestOf } from './reading.ts';
 import { KIND, placeIn, readEvent, rowKeys } from './rows.ts';
 import type { Event, Mark } from './rows.ts';
 
-/** Values that one sweep reads, and values that it removes. Part of what the command means: never change it. */
+/**
+ * Maximum bytes of values that one sweep reads, and that it removes. It determines the effect of a command, so it must
+ * not change.
+ */
 const BYTES_MAX = 4 * 1024 * 1024;
 
 export function compact(head: Head, revision: bigint): void {
   if (revision <= head.compacted) throw new Refusal('mvcc: required revision has been compacted');
   if (revision > head.revision) throw new Refusal('mvcc: required revision is a future revision');
-  // Its DELETEs were kept, also by a sweep that has not ended yet.
+  // Sweeps keep the DELETE events at the previous compaction's own revision. They can go now, so sweep that revision
+  // again.
   if (head.sweepAt.revision === head.compacted) head.sweepAt = { revision: head.compacted, sub: 0 };
   head.compacted = Number(revision);
 }
 
 /**
- * Looks at up to `count` events up to the compaction, and removes what each of them replaced. A DELETE goes too, except
- * one at the very revision of the compaction: who watches from there must still see it. All marks must be settled.
+ * Visits up to `count` events at or below the compacted revision, and removes the event that each one replaced. A
+ * DELETE event is removed too, unless it is at the compacted revision itself, where a watch may still start. All marks
+ * must be settled first.
  */
 export function sweep(rows: WritableRows, head: Head, count: number): void {
   if (head.swept === head.compacted) return;
@@ -46,7 +51,7 @@ export function sweep(rows: WritableRows, head: Head, count: number): void {
   let removed = 0;
   for (const event of events) {
     const { revision, sub, before } = event;
-    // Small events may have replaced large ones.
+    // Limit the removed bytes separately, because small events may have replaced large ones.
     if (removed >= BYTES_MAX) {
       next = { revision, sub };
       break;
@@ -62,13 +67,13 @@ export function sweep(rows: WritableRows, head: Head, count: number): void {
     else for (const kind of ['key', 'gone'] as const) rows.delete(rowKeys[kind](event.key));
   }
   if (next === undefined) head.swept = compacted;
-  // The next compaction looks at this revision again, for its DELETEs.
+  // When finished, point at the compacted revision, so that the next compaction removes its DELETE events.
   head.sweepAt = next ?? { revision: Math.max(0, compacted), sub: 0 };
 }
 
 /**
- * Marks go before their events, so one that is there can be read whole. Returns whether none is left before the
- * compaction.
+ * Removes marks below the compacted revision, and returns whether all are gone. Marks are removed before their events,
+ * so that the events of an existing mark are always complete.
  */
 function sweepMarks(rows: WritableRows, { compacted }: Head, count: number): boolean {
   const marks: Mark[] = [];

@@ -27,10 +27,10 @@ import { readRights } from './rights.ts';
 import { idIn, KIND, readEvent, readLease, rowKeys } from './rows.ts';
 import type { Mark } from './rows.ts';
 
-/** What the row of an event takes on disk beyond its key and value, at most. */
+/** An upper bound on the disk space of an event's row, apart from its key and value. */
 const EVENT_ROW_BYTES = 80;
 
-/** What the converted store will need, at an estimate. */
+/** Estimates the index memory and disk space that the converted store will need. */
 export function* measure(all: ReadableRows): Steps<{ readonly indexBytes: number; readonly diskBytes: number }> {
   const rows = liveRows(all);
   let [indexBytes, diskBytes] = [0, readHead(all).bytes];
@@ -45,7 +45,10 @@ export function* measure(all: ReadableRows): Steps<{ readonly indexBytes: number
   return { indexBytes, diskBytes };
 }
 
-/** An install that is under way is left behind, and its client begins it again. */
+/**
+ * Copies the live state of the old store into `store`. An install in progress is dropped, and its client has to start
+ * it again.
+ */
 export function* convert(all: ReadableRows, store: StoreState): Steps<void> {
   const rows = liveRows(all);
   const { revision, compacted, round, clock, stepMax, unmoved, marks } = readHead(all);
@@ -74,18 +77,20 @@ function* copyEvents(
 ): Steps<void> {
   let last: Event | undefined;
   const append = (event: Omit<Event, 'unixMs' | 'user' | 'operation' | 'before'>): void => {
-    // The old layout did not record operations. Deletions whose keys ascend count as one, which is all that readers rely on.
+    // The old layout did not record operations. Treat consecutive deletions with ascending keys as one operation, which
+    // is all that readers rely on.
     const isSame = last?.version === 0 && event.version === 0 && compareBytes(last.key, event.key) < 0;
     const operation = last?.revision === event.revision ? last.operation + Number(!isSame) : 0;
     const key = keyToText(event.key);
     const entry = live.index.claim(key);
-    // The deletions of a mark get new places, so the index knows the previous event, and the old row may not.
+    // Take `before` from the new index and not from the old row, because the deletions of a mark are renumbered.
     live.events.append((last = { ...event, ...NO_AUTHOR, operation, before: live.index.stateOf(entry) }));
     live.record(key, event, entry);
   };
   const [first, end] = rowKeys.all(KIND.event);
   let from = first;
-  // Watches got the deletions of a mark in the order of their keys. Their rows have another order, and some may not be written yet.
+  // Write each mark's deletions in key order, as watches received them. The old rows are in a different order, and some
+  // may not exist yet.
   for (const mark of marks) {
     yield* eachRow(rows, [from, rowKeys.event(mark)], ({ value }) => append(readEvent(value)));
     from = rowKeys.event({ revision: mark.revision, sub: mark.sub + mark.count });
@@ -111,7 +116,8 @@ function* copyLeases(rows: ReadableRows, { leases }: Generation): Steps<void> {
   const deadlineOf = yield* deadlines(rows);
   yield* eachRow(rows, rowKeys.all(KIND.lease), ({ key, value }) => {
     const [id, lease] = [idIn(key), readLease(value)];
-    // The TTL 0 marked a lease that had ended and still had keys. With the deadline 0, it ends in this command.
+    // A TTL of 0 meant that the lease had expired but still had keys. Give it the deadline 0, so that it expires in
+    // this command.
     leases.add(lease.ttl === 0 ? { id, ttl: 1, deadline: 0 } : { id, ttl: lease.ttl, deadline: deadlineOf(id, lease) });
   });
 }

@@ -1,4 +1,4 @@
-/** Counts what the deletions of a request would take, before anything changes. */
+/** Counts the keys and bytes that a request's deletions would affect, before anything changes. */
 import type { ReadableRows } from '../../machine/state-machine.ts';
 import type { DeleteRangeRequest, RequestOp } from '../../wire/gen-store/etcd/rpc.ts';
 import { boundsOf, isWithin, overlap } from '../bounds.ts';
@@ -11,26 +11,26 @@ import { Extent, KEYS_MAX } from './marks.ts';
 import { eachKey, sizeOfKey } from './reading.ts';
 
 /**
- * Of the deleted keys and values that one request may ask for. It decides results, so it belongs to the version of
- * commands.
+ * Maximum bytes of deleted keys and values that one request may ask for. It determines the effect of a command, so it
+ * must not change.
  */
 const PREVIOUS_BYTES_MAX = 256 * 1024 * 1024;
 
 /**
- * The keys of those deletions whose ranges no other operation of the request changes. The others are counted in their
- * turn.
+ * The precomputed extent of each deletion whose range no other operation of the request changes. The other deletions
+ * are counted when they run.
  */
 export type Extents = ReadonlyMap<DeleteRangeRequest, Extent>;
 
 interface Deletions {
-  /** Of all their keys (`weightOf`). */
+  /** The total weight of the deleted keys (see `weightOf`). */
   readonly weight: number;
-  /** Of the keys and values that they answer with. */
+  /** The total bytes of the keys and values that the deletions return. */
   readonly bytes: number;
   readonly extents: Extents;
 }
 
-/** Throws a Refusal if they take too much. */
+/** Measures the deletions among `ops`. Throws a Refusal if they exceed the limits. */
 export function* deletionsOf(rows: ReadableRows, head: Head, ops: readonly RequestOp[]): Steps<Deletions> {
   const all: { readonly request: DeleteRangeRequest; readonly bounds: Bounds }[] = [];
   const puts: Uint8Array[] = [];
@@ -39,7 +39,7 @@ export function* deletionsOf(rows: ReadableRows, head: Head, ops: readonly Reque
     if (request?.$case !== 'requestDeleteRange') continue;
     all.push({ request: request.value, bounds: boundsOf(request.value.key, request.value.rangeEnd) });
   }
-  // A key in several ranges counts for the first, and may be in the answer of any.
+  // A key in several ranges is counted only for the first, so put the deletions that return previous values first.
   all.sort((a, b) => Number(b.request.prevKv) - Number(a.request.prevKv));
   let [count, weight, bytes] = [0, 0, 0];
   const extents = new Map<DeleteRangeRequest, Extent>();

@@ -1,4 +1,4 @@
-/** What a store keeps about itself, in one row that every command may change. */
+/** An old store's own metadata, in one row that every command may change. */
 import { copyOf } from '../../base/bytes.ts';
 import { ByteReader, ByteWriter } from '../../machine/bytes.ts';
 import type { ReadableRows, WritableRows } from '../../machine/state-machine.ts';
@@ -6,58 +6,64 @@ import type { Place } from '../events.ts';
 import { readMark, rowKeys, writeMark } from './rows.ts';
 import type { Mark } from './rows.ts';
 
-/** A mark whose deletions do not all have their rows yet. */
+/** A mark (`marks.ts`) for which some deletion rows have not been written yet. */
 export interface Unsettled extends Mark {
-  /** The number of deletions that have their rows. */
+  /** The number of the mark's deletions whose rows have been written. */
   settled: number;
-  /** The deletions of all keys below this one have their rows. */
+  /** The key at which settling continues. All deletions of lower keys have been written. */
   next: Uint8Array;
 }
 
 export interface Head {
-  /** Of the last change of a key. An empty store is at 1. */
+  /** The revision of the last change of a key. An empty store is at 1. */
   revision: number;
-  /** What was replaced before this revision cannot be read; −1 before the first compaction. */
+  /** Revisions below this one cannot be read. It is −1 before the first compaction. */
   compacted: number;
-  /** The compaction whose events are all gone; −1 for none. */
+  /** The revision of the last compaction whose obsolete events have all been removed, or −1. */
   swept: number;
   /** Where the next sweep begins. */
   sweepAt: Place;
-  /** The greatest round of a ballot that an entry named. */
+  /** The highest Paxos ballot round that any command has carried. */
   round: number;
-  /** Milliseconds, of no particular day. Leases run on it. */
+  /** The lease clock, in milliseconds since an arbitrary origin. */
   clock: number;
-  /** How much of the clock the next advance may count at most. Milliseconds. */
+  /** The maximum by which the next command may advance the lease clock, in milliseconds. */
   stepMax: number;
-  /** Leases that were granted or renewed by commands that did not move the clock. */
+  /** The number of leases that were granted or renewed by commands that did not advance the clock. */
   unmoved: number;
-  /** The deadline of the first `due` row; Infinity without one. Undefined: not known, as up to version 8. */
+  /**
+   * The deadline of the first `due` row, or Infinity if there is none. Undefined if it is not known, which is always so
+   * up to version 8.
+   */
   due: number | undefined;
-  /** Bytes of all keys and values, old ones too. */
+  /** The bytes of all keys and values, including old revisions. */
   bytes: number;
-  /** Members that raised the alarm that there is no space. */
+  /** The number of members with an active NOSPACE alarm. */
   full: number;
-  /** Whether long keys count as several (`long-keys.ts`). Until then, the row is as earlier versions wrote it. */
+  /**
+   * Whether a long key counts as several in a deletion (`long-keys.ts`). While this is false, the head row keeps the
+   * encoding of earlier versions.
+   */
   hasLongKeys: boolean;
   /** Whether a key was ever too long for one row (`trie.ts`). */
   hasTrie: boolean;
   /** Which bank of rows is live, and whether the other one has rows that are to be removed (`banks.ts`). */
   isUpper: boolean;
   hasLeftovers: boolean;
-  /** The last revision with a `deleted` row, and the last with a mark; 0 for none. */
+  /** The last revision that wrote a `deleted` row, and the last that left a mark. 0 if there is none. */
   deletedAt: number;
   markedAt: number;
-  /** In the order of their places. */
+  /** The unsettled marks, oldest first. */
   marks: Unsettled[];
 }
 
-/** The least that an advance may count. Milliseconds. */
+/** The minimum value of `stepMax`, in milliseconds. */
 export const STEP_MS = 1_000;
 
-/** Among the flags of the row. */
+/** The flag bit which says that the row contains `due`. */
 const KNOWS_DUE = 16;
 
-/** What a store without that row has: revision 1, no compaction, and the least `stepMax`. */
+/** The encoded head of a store that has no head row yet: revision 1, no compaction, and the minimum `stepMax`. */
 const FIRST_HEAD = copyOf(
   [1, 0, 0, 0, 0, 0, 0, STEP_MS, 0, 0, 0].reduce((to, n) => to.varint(n), new ByteWriter()).done(),
 );

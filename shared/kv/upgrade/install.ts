@@ -1,7 +1,7 @@
 /**
- * The one way by which a whole state enters a store (proto/synod/store/v1/install.proto). Its parts are staged in the
- * idle bank, and one command publishes them. Each install has a number that never comes again, so a step that arrives
- * twice or late changes nothing that clients see.
+ * Installs a complete state into an old store (proto/synod/store/v1/install.proto). Its parts are staged in the idle
+ * bank, and one command then makes that bank live. Each install has a unique number, so a duplicate or late step
+ * changes nothing that clients see.
  */
 import { decodeJson, encodeJson } from '../../machine/json.ts';
 import type { ReadableRows, WritableRows } from '../../machine/state-machine.ts';
@@ -26,27 +26,30 @@ import { beginCounting } from './usage.ts';
 interface Staged extends Tally {
   readonly replace: boolean;
   parts: number;
-  /** Whether keys have come as changes, which need not wait for their leases. */
+  /** Whether some keys arrived as changes. Those may precede their leases, so the leases are checked at publication. */
   hasChanges?: true;
 }
 
-/** The row `install`. */
+/** The content of the `install` row. */
 interface Installs {
-  /** The number of the last one that began. */
+  /** The number of the most recently started install. */
   last: number;
-  /** That one, while it is under way. */
+  /** The progress of that install, until it is published or discarded. */
   staged?: Staged | undefined;
-  /** The last one that was published, and its answer. */
+  /** The last published install and its response. */
   published?: { readonly id: number; readonly answer: unknown };
 }
 
 /**
- * Staged leases must not age, so they begin this far ahead on the clock of the store, which jumps there with the new
- * state. A year.
+ * Staged leases must not run down during the install. They start about a year ahead on the lease clock, which jumps
+ * there when the state goes live.
  */
 const CLOCK_AHEAD_MS = 2 ** 35;
 
-/** `all`: the rows of both banks. A step that is refused for what it holds ends its install. */
+/**
+ * Applies one step of an install. `all` holds the rows of both banks. If the step's content is refused, the whole
+ * install is discarded.
+ */
 export function* install(all: WritableRows, head: Head, command: Install): Steps<void> {
   const installs = installsIn(all);
   const { id, step } = command.request ?? {};
@@ -65,7 +68,7 @@ export function* install(all: WritableRows, head: Head, command: Install): Steps
     else {
       const answer = yield* publish(all, head, staged, { ...command, ...step.value });
       installs.published = { id: installs.last, answer: InstallResponse.toJSON(answer) };
-      // The idle bank has the replaced state now.
+      // The banks have been switched, so this discards the replaced state.
       discard(installs, head);
     }
   } catch (error) {
@@ -129,12 +132,11 @@ function* publish(
 }
 
 /**
- * The last step of every install and restore. All earlier revisions count as compacted, so whoever watches from one is
- * told to list again. Only the source gets a margin. Nobody has seen more of this store than its head, and margins that
- * added up would put it above what a later install of the same state reaches elsewhere.
+ * Raises the revision and compacts, as the last step of every install and restore, so that watchers of earlier
+ * revisions must list again. `skipRevisions` in `../first-revision.ts` explains the margin.
  */
 function goOn(head: Head, source: number, { unixMs }: Install): bigint {
-  // A watch that is up to date waits for the next revision, which must be among the compacted ones.
+  // Skip at least two revisions. An up-to-date watch waits for the next one, and must get a compaction error for it.
   head.revision = Math.max(head.revision + 2, firstRevisionAfter(source, Number(unixMs)));
   compact(head, BigInt(head.revision));
   return BigInt(head.revision);

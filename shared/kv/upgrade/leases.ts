@@ -21,21 +21,21 @@ import type { Lease } from './rows.ts';
 import { count, usageOf } from './usage.ts';
 import { Writing } from './writing.ts';
 
-/** Seconds. Longer ones are refused, as in etcd. */
+/** The maximum TTL in seconds, as in etcd. */
 export const TTL_MAX = 9_000_000_000n;
 /** A command stops expiring leases after this number of leases or keys, and the next command continues. */
 const ENDED_MAX = 1_000;
 const ENDED_KEYS_MAX = 20_000;
-/** An advance may count this part of what the next lease has left, if that is more than `STEP_MS`. */
+/** The clock may advance by the next lease's remaining time divided by this, but always by at least `STEP_MS`. */
 const STEP_PART = 4;
 const NOTHING = new Uint8Array(0);
 /**
- * Seconds. A lease that is renewed or revoked leaves its `due` row where it is, which saves writes. Those of longer
- * leases would pile up, so they move and go with the lease.
+ * For TTLs up to this many seconds, renewing or revoking a lease leaves its old `due` row in place, which saves writes.
+ * The stale rows of longer leases would pile up, so those are moved or deleted.
  */
 const SHORT_TTL_MAX = 600;
 
-/** The clock of one command. */
+/** The lease clock during one command. */
 export class Clock {
   readonly #head: Head;
   /** Whether the command moved the clock. */
@@ -57,19 +57,19 @@ export class Clock {
     return head.clock + head.stepMax + ms;
   }
 
-  /** Call it when a `due` row has come or gone. */
+  /** Invalidates the cached `head.due`. Call this after adding or removing a `due` row. */
   forgetDue(): void {
     this.#head.due = undefined;
   }
 
-  /** Whether `end` has anything to do. */
+  /** Whether any lease may have expired, so that `end` needs to be called. */
   get mayEnd(): boolean {
     return (this.#head.due ?? 0) <= this.#head.clock;
   }
 
   /**
-   * Ends the leases whose time is over, the oldest first. To be called after all requests, so that a renewal in the same
-   * command comes first. None ends once the store has reached the revision `last`.
+   * Expires the leases whose deadline has passed, oldest first. Call this after all requests, so that a renewal in the
+   * same command still saves its lease. It stops once the store has reached the revision `last`.
    */
   *end(rows: WritableRows, answers: Answers, renewals: Renewals, last: number): Steps<void> {
     const head = this.#head;
@@ -96,26 +96,26 @@ export class Clock {
     head.due = nextDue(rows) ?? Infinity;
   }
 
-  /** To be called last. */
+  /** Sets the limit for the next advance of the clock. Call this at the end of the command. */
   finish(version: number): void {
     const head = this.#head;
     const { due = Infinity } = head;
     if (this.isMoved) head.stepMax = due === Infinity ? STEP_MS : stepFor(due - head.clock);
-    // Earlier commands leave the row of the head as they always did (R11).
+    // R11: commands before version 9 did not store `due`, and must still write exactly the same head row.
     if (version < RENEWALS_VERSION) head.due = undefined;
   }
 }
 
 /**
- * A lease that lives. One that a command up to version 8 has ended may still have keys, which go with the next
- * commands.
+ * Returns a lease unless it has ended. Up to version 8, an ended lease can still have a row while later commands delete
+ * its keys.
  */
 export function leaseOf(rows: ReadableRows, id: bigint): Lease | undefined {
   const lease = storedLease(rows, id);
   return lease?.ttl === ENDED_TTL ? undefined : lease;
 }
 
-/** In the row of a lease that has ended, and still has keys. */
+/** The TTL stored for a lease that has ended but still has keys. */
 const ENDED_TTL = 0;
 
 function storedLease(rows: ReadableRows, id: bigint): Lease | undefined {
@@ -123,7 +123,7 @@ function storedLease(rows: ReadableRows, id: bigint): Lease | undefined {
   return row === undefined ? undefined : readLease(row);
 }
 
-/** When the clock must be looked at next; undefined without leases. */
+/** Returns the deadline of the first `due` row, or undefined if there is none. */
 function nextDue(rows: ReadableRows): number | undefined {
   for (const { key } of rows.range(...rowKeys.all(KIND.due))) return deadlineIn(key);
   return undefined;
@@ -153,7 +153,10 @@ export function* renew(rows: WritableRows, clock: Clock, renewals: Renewals, pac
   }
 }
 
-/** The same for one lease, without the queue of renewals: up to version 8, and while the queue is full. */
+/**
+ * Renews one lease by rewriting its row instead of using the renewal queue. This is used up to version 8, and while the
+ * queue is full.
+ */
 export function renewInRow(rows: WritableRows, clock: Clock, id: bigint): void {
   const lease = leaseOf(rows, id);
   if (lease === undefined) return;
@@ -167,7 +170,8 @@ export function renewInRow(rows: WritableRows, clock: Clock, id: bigint): void {
 }
 
 /**
- * Ends a lease, and deletes its keys at one revision. Unless they leave a mark, they count as deletions of the command.
+ * Revokes a lease, and deletes its keys at one revision. Unless they leave a mark, they count against the command's
+ * limit on deletions.
  */
 export function* revoke(rows: WritableRows, head: Head, id: bigint, answers: Answers, renewals: Renewals): Steps<void> {
   const lease = leaseOf(rows, id);
@@ -188,8 +192,8 @@ export function* revoke(rows: WritableRows, head: Head, id: bigint, answers: Ans
 }
 
 /**
- * Notes the keys that these puts will hang on leases. Throws a Refusal, before any change, if a lease would have too
- * many. A lease is not told of keys that go, so its keys are counted anew when its number reaches the limit.
+ * Adds the keys that these puts will attach to each lease's `keysAtMost`. Throws a Refusal, before any change, if a
+ * lease would have too many. That counter is never decremented, so the keys are recounted when it reaches the limit.
  */
 export function* reserveKeys({ rows, head, version }: Writing, puts: readonly PutRequest[]): Steps<void> {
   if (version < ATOMIC_VERSION) return;
@@ -213,12 +217,12 @@ export function* reserveKeys({ rows, head, version }: Writing, puts: readonly Pu
   for (const [id, lease] of counted) rows.set(rowKeys.lease(id), writeLease(lease));
 }
 
-/** Whether its `due` row follows the deadline in its own row. Before version 2, none did. */
+/** Whether the lease's `due` row is kept in step with its deadline. That applies to long leases, from version 2 on. */
 function isDueExact(rows: ReadableRows, { ttl }: Lease): boolean {
   return ttl > SHORT_TTL_MAX && usageOf(rows) !== undefined;
 }
 
-/** The keys that hang on a lease, in order. */
+/** Returns the keys attached to a lease, in order. */
 function* keysOf(rows: ReadableRows, now: Readable, id: bigint): Steps<Uint8Array[]> {
   const keys: Uint8Array[] = [];
   yield* eachKeyOf(rows, now, id, (key) => keys.push(key));
@@ -242,7 +246,10 @@ function* eachKeyOf(rows: ReadableRows, now: Readable, id: bigint, visit: (key: 
   }
 }
 
-/** The first keys from `from` on that have an `attached` row for this lease. A mark may have deleted them. */
+/**
+ * Returns one page of the keys from `from` on that have an `attached` row for this lease. It may include keys that a
+ * mark has deleted.
+ */
 export function pageOfLease(rows: ReadableRows, id: bigint, from: Uint8Array): Page<Uint8Array> {
   const items: Uint8Array[] = [];
   let left = PAGE;
@@ -254,18 +261,18 @@ export function pageOfLease(rows: ReadableRows, id: bigint, from: Uint8Array): P
   return { items, next: undefined };
 }
 
-/** Only the first of them. */
+/** Returns the first key from `from` on that has an `attached` row for this lease. */
 export function keyFrom(rows: ReadableRows, id: bigint, from: Uint8Array): Uint8Array | undefined {
   for (const { key } of rows.range(rowKeys.attached(id, from), rowKeys.attachedTo(id)[1])) return keyIn(key);
   return undefined;
 }
 
-/** The client's key in that of an `attached` row. */
+/** Extracts the client's key from the key of an `attached` row. */
 function keyIn(key: Uint8Array): Uint8Array {
   return key.subarray(9);
 }
 
-/** `weight`: how many they count as, `most` at most. */
+/** Returns a lease's first keys, up to a total weight of `most`, together with that weight. */
 function firstKeys(rows: ReadableRows, head: Head, id: bigint, most: number): { keys: Uint8Array[]; weight: number } {
   let weight = 0;
   const keys: Uint8Array[] = [];
@@ -288,7 +295,10 @@ function* remove(rows: WritableRows, head: Head, id: bigint, extent: Extent, ans
   return extent.weight;
 }
 
-/** The same up to version 8: keys beyond a weight of `most` go with later commands, at other revisions. */
+/**
+ * Removes a lease as commands up to version 8 do. Keys beyond a weight of `most` are deleted by later commands, at
+ * later revisions.
+ */
 function* removeSome(writing: Writing, id: bigint, most: number): Steps<number> {
   const { rows, head } = writing;
   const { keys, weight } = firstKeys(rows, head, id, most);
@@ -299,7 +309,7 @@ function* removeSome(writing: Writing, id: bigint, most: number): Steps<number> 
     rows.delete(rowKeys.lease(id));
   } else {
     rows.set(rowKeys.lease(id), writeLease({ ttl: ENDED_TTL, deadline: head.clock }));
-    // Not in this command any more.
+    // Make the lease due just after the current clock, so that a later command deletes the remaining keys.
     rows.set(rowKeys.due(head.clock + 1, id), PRESENT);
   }
   return weight;

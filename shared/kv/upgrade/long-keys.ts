@@ -1,6 +1,6 @@
 /**
- * A command holds many copies of each key that it deletes, so a long key counts as several. The rule is switched on in
- * the head of the store, by the first put of a long key in a command that knows it.
+ * A command holds many copies of each key that it deletes, so a long key counts as several against its limits. This
+ * rule is turned on (`head.hasLongKeys`) by the first put of a long key in a command of at least this version.
  */
 import type { RequestOp } from '../../wire/gen-store/etcd/rpc.ts';
 import type { Request } from '../../wire/gen-store/synod/store/upgrade/v1/command.ts';
@@ -9,7 +9,7 @@ import type { Head } from './head.ts';
 import { PLAIN_KEY_BYTES_MAX } from './rows.ts';
 
 export const LONG_KEYS_VERSION = 6;
-/** It decides results, so it belongs to that version of commands. */
+/** Keys longer than this count as long. It determines the effect of a command, so it must not change. */
 const SHORT_BYTES_MAX = 256;
 
 /** From this version on, only the size of a request limits a key (`trie.ts`). */
@@ -20,7 +20,7 @@ export function requireStorable(version: number, key: Uint8Array): void {
   if (version < ANY_LENGTH_VERSION && key.length > PLAIN_KEY_BYTES_MAX) throw new Refusal('request is too large');
 }
 
-/** How much of a list in memory a key takes: 1, unless it is longer than any of version 8. */
+/** Returns how many entries of a page a key counts as. It is 1 unless the key is longer than version 8 allowed. */
 export function placesOf(key: Uint8Array): number {
   return key.length <= PLAIN_KEY_BYTES_MAX ? 1 : Math.ceil(key.length / PLAIN_KEY_BYTES_MAX);
 }
@@ -30,7 +30,7 @@ export function weightOf({ hasLongKeys }: Pick<Head, 'hasLongKeys'>, key: Uint8A
   return hasLongKeys && key.length > SHORT_BYTES_MAX ? Math.ceil(key.length / SHORT_BYTES_MAX) : 1;
 }
 
-/** In any branch, and at any depth. */
+/** Whether a request puts a long key, in any branch and at any nesting depth. */
 export function putsLongKey({ request }: Pick<Request, 'request'> | RequestOp): boolean {
   if (request?.$case === 'put' || request?.$case === 'requestPut') return request.value.key.length > SHORT_BYTES_MAX;
   if (request?.$case !== 'txn' && request?.$case !== 'requestTxn') return false;

@@ -1,7 +1,7 @@
 /**
- * Applies the commands of stores up to version 9, which the releases up to 0.3.0 wrote, to the rows of their layout. A data directory
- * or a backup may hold such commands that were not applied yet. Their effects depend on how much they read, and learners compare the
- * rows that they leave, so nothing in this folder may change what it reads or writes.
+ * Applies store commands up to version 9, which releases up to 0.3.0 wrote, to rows in the old layout. A data directory
+ * or backup may still hold such commands unapplied. Their effects depend on how much they read, and learners compare
+ * the resulting rows, so no code in this directory may change what it reads or writes.
  */
 import { LIMITS } from '../../base/limits.ts';
 import type { ReadableRows, StateMachine, WritableRows } from '../../machine/state-machine.ts';
@@ -46,25 +46,33 @@ import { Work } from './work.ts';
 import { Writing } from './writing.ts';
 
 /**
- * Version 2 limits leases, users and roles (`usage.ts`), counts more
- * of the work of a command (`answers.ts`), and leaves no rows of long leases behind (`leases.ts`). Version 3 refuses
- * requests whose token has ended (`rights.ts`), and puts off those that need more than the budget of their command
- * (`work.ts`). Version 4 adds, updates and promotes members, and version 5 does not remove the last one (`members.ts`).
- * Version 6 reads earlier revisions before a transaction changes anything (`txn.ts`), and limits the bytes of the keys
- * that a command deletes (`long-keys.ts`). Version 7 sweeps the history that `begin` compacts. Version 8 limits the
- * searches for keys of leases that the rights of a request take (`rights.ts`). Version 9 deletes up to a million keys
- * at one revision (`marks.ts`), no longer counts deleted keys against a request, and takes keys of any length
- * (`trie.ts`); it renews leases in bulk (`renewals.ts`).
+ * What each command version added:
+ *
+ * - 2: limits on leases, users and roles (`usage.ts`); more of a command's work is counted (`answers.ts`); long leases
+ *   leave no stale rows (`leases.ts`).
+ * - 3: requests with an invalidated token are refused (`rights.ts`); requests that exceed the command's work budget are
+ *   deferred (`work.ts`).
+ * - 4: members can be added, updated and promoted (`members.ts`).
+ * - 5: the last member cannot be removed (`members.ts`).
+ * - 6: a transaction reads earlier revisions before it changes anything (`txn.ts`); the bytes of deleted keys are
+ *   limited (`long-keys.ts`).
+ * - 7: the history that `begin` compacts is swept.
+ * - 8: the searches for a lease's keys in a permission check are limited (`rights.ts`).
+ * - 9: up to a million keys can be deleted at one revision (`marks.ts`); already deleted keys do not count against a
+ *   request; keys may have any length (`trie.ts`); leases are renewed in bulk (`renewals.ts`).
  */
 
-/** Requests between two pauses. */
+/** The number of requests between two yields. */
 const PAUSE = 200;
-/** Work between two pauses. No budget limits the first request of a costly command. */
+/** The units of work between two yields. This is needed because the first request of a costly command has no budget. */
 const PAUSE_WORK = 50_000;
-/** Clients may raise alarms for any member, so somebody has to stop them. */
+/** Maximum number of alarms. Without a limit, clients could raise one for any member id. */
 const ALARMS_MAX = 100;
 
-/** The store does nothing more once it has reached the revision `last`, even within a command. Nobody reads the results. */
+/**
+ * Returns the state machine for old commands. It applies nothing more once the store reaches the revision `last`, even
+ * in the middle of a command. Its results are empty, because no client waits for them.
+ */
 export function oldStoreMachine(last: number): Pick<StateMachine, 'apply'> {
   const cache: Cache = {};
   return { apply: (bytes, all) => apply(bytes, all, last, cache) };
@@ -105,7 +113,7 @@ function* apply(bytes: Uint8Array, all: WritableRows, last: number, cache: Cache
 
 interface State {
   readonly version: number;
-  /** The rows of both banks. Their work is not counted. */
+  /** The rows of both banks. Accesses through this field do not count against the work budget. */
   readonly all: WritableRows;
   readonly rows: WritableRows;
   readonly head: Head;
@@ -113,7 +121,10 @@ interface State {
   readonly work: Work;
   readonly answers: Answers;
   readonly renewals: Renewals;
-  /** Those of the last caller: to find them out may take long, and a command may hold thousands of requests. */
+  /**
+   * The previous caller's permissions. They are cached because computing them can be slow, and a command may hold
+   * thousands of requests.
+   */
   access: Access | undefined;
 }
 
@@ -121,7 +132,7 @@ function* perform(state: State, { request, user, authRevision, login }: Request)
   const { rows, head, clock } = state;
   const asker = { user, revision: Number(authRevision) };
   const access = state.access?.isOf(asker) === true ? state.access : new Access(rows, asker, head);
-  // To find out what another user may do can take long.
+  // Yield when the caller changes, because computing another user's permissions can be slow.
   if (user !== '' && state.access !== undefined && access !== state.access) yield;
   state.access = access;
   if (state.version >= SEARCHES_VERSION)
@@ -147,11 +158,11 @@ function* perform(state: State, { request, user, authRevision, login }: Request)
       }
       return yield* renew(rows, clock, state.renewals, packIds([request.value.ID]));
     case 'renew':
-      // Its work is bounded by its size, and a lease may end if its renewal is deferred.
+      // Never defer renewals, because a lease could expire meanwhile. Their work is bounded by the size of the request.
       state.work.commit();
       return yield* renew(rows, clock, state.renewals, request.value);
     case 'sweep':
-      // It changes the head while it reads.
+      // Never defer a sweep, because it changes the head while it is still reading.
       state.work.commit();
       if (head.marks.length > 0) yield* settle(rows, head);
       else sweep(rows, head, request.value.events);
@@ -159,7 +170,7 @@ function* perform(state: State, { request, user, authRevision, login }: Request)
       return;
     case 'install':
       state.access = undefined;
-      // Each bank has leases of its own.
+      // Close the renewal queue, because the install may switch banks and each bank has its own leases.
       yield* state.renewals.close();
       clock.forgetDue();
       return yield* install(state.all, head, request.value);
@@ -183,15 +194,15 @@ function* perform(state: State, { request, user, authRevision, login }: Request)
       startMember(rows, request.value);
       return;
     default:
-      // It may be about rights.
+      // Drop the cached permissions, because this request may change users or roles.
       state.access = undefined;
       manage(state, request);
-      // Some look at all users.
+      // Yield afterwards, because some of these requests scan all users.
       yield;
   }
 }
 
-/** Throws a Refusal if the caller may not ask for this, or the store is too full for it. */
+/** Throws a Refusal if the caller lacks the permission for this request, or the store is full. */
 function* admit(head: Head, request: Change | undefined, access: Access): Steps<void> {
   switch (request?.$case) {
     case 'put':
@@ -220,7 +231,7 @@ function* admit(head: Head, request: Change | undefined, access: Access): Steps<
       if (request.value.action === AlarmRequest_AlarmAction.GET) access.identify();
       else access.manage();
       return;
-    // Only learners ask for these.
+    // These need no permission, because only learners propose them.
     case 'sweep':
     case 'noSpace':
     case 'begin':
@@ -233,7 +244,10 @@ function* admit(head: Head, request: Change | undefined, access: Access): Steps<
   }
 }
 
-/** As if everything before had been compacted: who asks for it hears so. */
+/**
+ * Raises a new store's revision. All earlier revisions count as compacted, so a client that asks for one gets a
+ * compaction error.
+ */
 function begin(head: Head, revision: number, version: number): void {
   if (head.revision >= revision) return;
   head.revision = revision;
@@ -242,9 +256,9 @@ function begin(head: Head, revision: number, version: number): void {
   head.swept = revision;
 }
 
-/** Whoever finds a reason to refuse does so before the first change. */
+/** Applies a put, deletion or transaction. Any Refusal is thrown before the first change. */
 function* changeKeys({ rows, head, answers, version }: State, request: KeyChange): Steps<void> {
-  // A long deletion keeps the whole log waiting, at every learner.
+  // Limit the rows that a deletion reads, because a long deletion blocks the whole log at every learner.
   const looked = request.$case === 'deleteRange' ? answers.counted(rows) : rows;
   const writing = new Writing(looked, head, version);
   if (request.$case === 'put') {
@@ -263,7 +277,7 @@ function* changeKeys({ rows, head, answers, version }: State, request: KeyChange
 type Change = NonNullable<Request['request']>;
 type KeyChange = Extract<Change, { readonly $case: 'put' | 'deleteRange' | 'txn' }>;
 
-/** What only root may do. */
+/** Applies the changes that require the role `root`. */
 function manage({ rows, head, version }: State, change: Change | undefined): void {
   switch (change?.$case) {
     case 'compaction':
@@ -301,17 +315,20 @@ function manage({ rows, head, version }: State, change: Change | undefined): voi
     case 'roleRevokePermission':
       return revokePermission(rows, change.value);
     default:
-      // Never skipped: other learners may know it.
+      // Throw instead of skipping the request: other learners may apply it, and this one would diverge from them.
       throw new Error('a command of the store holds a request of a kind that this version of Synod does not know');
   }
 }
 
-/** While a member says that there is no space, nothing may be added. */
+/** Throws a Refusal while any member has a NOSPACE alarm. */
 function requireSpace({ full }: Head): void {
   if (full > 0) throw new Refusal('mvcc: database space exceeded');
 }
 
-/** Also in its inner transactions: elsewhere, these fill a store that is full. */
+/**
+ * Whether a transaction contains a put. This includes nested transactions, which could otherwise keep filling a full
+ * store.
+ */
 function mayPut({ success, failure }: TxnRequest): boolean {
   return success.some(isPutting) || failure.some(isPutting);
 }
@@ -321,9 +338,9 @@ function isPutting({ request }: RequestOp): boolean {
 }
 
 function alarm(rows: WritableRows, head: Head, { action, memberID, alarm: kind }: AlarmRequest): void {
-  // The rows that were read for the answer count as work.
+  // The result is unused, but the rows must still be read, because reading them counts against the work budget.
   if (action === AlarmRequest_AlarmAction.GET) return void alarmsOf(rows);
-  // Clients can send any number.
+  // Ignore unknown types and actions. Protobuf lets a client send any number for an enum.
   if (!Object.values<number>(AlarmType).includes(kind) || action > AlarmRequest_AlarmAction.DEACTIVATE) return;
   const key = rowKeys.alarm(memberID, kind);
   const isOn = rows.get(key) !== undefined;

@@ -1,10 +1,11 @@
 /**
- * A command holds its changes in memory, so it cannot rewrite the rows of a million keys. A large deletion leaves a
- * mark in the head instead: from the mark's revision on, the keys that it covers count as deleted, all at once. Later
- * commands settle the mark by writing the rows of these deletions, a few at a time (`settling.ts`). Nobody can tell how
- * far that has come.
+ * Marks make large deletions atomic. A command holds its changes in memory, so it cannot rewrite the rows of a million
+ * keys. Instead it leaves a mark in the head, and from the mark's revision on, all keys that it covers count as
+ * deleted. Later commands settle the mark by writing the deletion rows a few at a time (`settling.ts`). Clients cannot
+ * observe that progress.
  *
- * Whoever changes a marked key writes its deletion first. So a mark concerns only the newest state of a key.
+ * A write to a marked key first writes the key's deletion row, so a mark only ever applies to a key's newest stored
+ * state.
  */
 import { compareBytes } from '../../base/batch.ts';
 import { after, joined } from '../../base/bytes.ts';
@@ -18,30 +19,34 @@ import { PLAIN_KEY_BYTES_MAX, readMark, rowKeys } from './rows.ts';
 import type { Mark } from './rows.ts';
 
 /**
- * From this version of commands on, every deletion has one revision, and deleted keys are kept apart from the others.
+ * From this command version on, every deletion happens at one revision, and deleted keys are stored in rows of their
+ * own kind.
  */
 export const ATOMIC_VERSION = 9;
 
-// These decide results, so they belong to that version.
+// The following limits determine the effect of a command, so they must not change.
 
-/** Keys that one request may delete, and that one lease may have. */
+/** Maximum number of keys that one request may delete, and that one lease may have. */
 export const KEYS_MAX = 1_000_000;
-/** A deletion of more keys, by their weights, leaves a mark, unless its command names another number. */
+/** A deletion whose keys weigh more than this (see `weightOf`) leaves a mark. A command can override the threshold. */
 export const MARK_ABOVE = 1_000;
-/** Every read looks at the marks that are not settled. With so many, further large deletions wait. */
+/**
+ * Maximum number of unsettled marks, since every read checks all of them. At this limit, further large deletions must
+ * wait.
+ */
 export const UNSETTLED_MAX = 1_000;
-/** The same for the bytes of their bounds. */
+/** Maximum total bytes of the bounds of all unsettled marks. */
 const UNSETTLED_BYTES_MAX = 4 * 1024 * 1024;
 
-/** The keys that a deletion finds, without keeping them. */
+/** A summary of the keys that a deletion finds: their number, weight, and first and last key. */
 export class Extent {
   count = 0;
-  /** See `weightOf`. */
+  /** The sum of `weightOf` over the keys. */
   weight = 0;
   #first: Uint8Array | undefined;
   #last: Uint8Array | undefined;
 
-  /** In ascending order. */
+  /** Adds a key. Keys must be added in ascending order. */
   add(head: Head, key: Uint8Array): void {
     this.count++;
     this.weight += weightOf(head, key);
@@ -50,8 +55,8 @@ export class Extent {
   }
 
   /**
-   * Bounds around the keys, within the range in which they were found; undefined without keys. Marks stand in the head,
-   * so of a very long key they take only the beginning.
+   * Returns tight bounds around the keys, within `range`, or undefined if there are none. Only a prefix of a very long
+   * key is used, because marks are stored in the head row.
    */
   boundsIn(range: Bounds): Pick<Mark, 'from' | 'below'> | undefined {
     if (this.#first === undefined || this.#last === undefined) return undefined;
@@ -63,7 +68,7 @@ export class Extent {
   }
 }
 
-/** A short bound just above the key, if there is one. */
+/** Returns an exclusive upper bound just above `key`, shortened if the key is very long. */
 function above(key: Uint8Array): Uint8Array {
   if (key.length <= PLAIN_KEY_BYTES_MAX) return after(key);
   const at = key.subarray(0, PLAIN_KEY_BYTES_MAX).findLastIndex((byte) => byte < 0xff);
@@ -76,7 +81,7 @@ export function hasManyMarks({ marks }: Head): boolean {
   return marks.length >= UNSETTLED_MAX || bytes >= UNSETTLED_BYTES_MAX;
 }
 
-/** The mark that has deleted a key whose rows say that this is its newest state. */
+/** Returns the mark that has deleted this key, if any. `state` is the key's newest stored state. */
 export function markOver<M extends Mark>(marks: readonly M[], key: Uint8Array, state: KeyState): M | undefined {
   if (marks.length === 0 || state.version === 0) return undefined;
   return marks.find(
@@ -88,7 +93,10 @@ export function markOver<M extends Mark>(marks: readonly M[], key: Uint8Array, s
   );
 }
 
-/** The marks of these revisions, settled or not, in order. Nothing else may be read while the loop runs. */
+/**
+ * Iterates in order over all marks, settled or not, of the revisions `from` to `upTo`. The caller must read no other
+ * rows during the loop.
+ */
 export function* marksOf(rows: ReadableRows, from: number, upTo: number): Iterable<Mark> {
   const [first, end] = [from, upTo + 1].map((revision) => rowKeys.mark({ revision, sub: 0 }));
   for (const { value } of rows.range(first as Uint8Array, end)) yield readMark(value);

@@ -1,6 +1,6 @@
 /**
- * The members of a store, as etcd's clients list them. A learner enters itself (`publish`), or takes over a member that
- * an operator added for it. Until then, that member has no name, as in etcd.
+ * The members of an old store, as etcd's clients list them. A learner registers itself (`publish`), or claims a member
+ * that an operator has added for it. As in etcd, an added member has no name until it is claimed.
  */
 import type { ReadableRows, WritableRows } from '../../machine/state-machine.ts';
 import { Member } from '../../wire/gen-store/etcd/rpc.ts';
@@ -9,13 +9,13 @@ import { Refusal } from '../errors.ts';
 import { isStarted } from '../members.ts';
 import { KIND, rowKeys } from './rows.ts';
 
-/** Clients may add members that never start, so somebody has to stop them. */
+/** Maximum number of members that were added but have not started. */
 const UNSTARTED_MAX = 100;
 
 /** From this version of commands on, the last member is not removed. */
 const LAST_MEMBER_VERSION = 5;
 
-/** In the order of their ids. */
+/** Returns all members, sorted by id. */
 export function membersOf(rows: ReadableRows): Member[] {
   return [...rows.range(...rowKeys.all(KIND.member))].map(({ value }) => Member.decode(value));
 }
@@ -32,7 +32,10 @@ export function addMember(rows: WritableRows, { ID, peerURLs, isLearner }: Membe
   setMember(rows, { ID, name: '', peerURLs, clientURLs: [], isLearner });
 }
 
-/** Of two learners that want one member, the first gets it. No learner gets two. */
+/**
+ * Lets a learner claim an added member. If two learners claim the same member, the first wins. A learner cannot claim
+ * two.
+ */
 export function startMember(rows: WritableRows, { ID, name, clientURLs }: Member): void {
   const member = memberOf(rows, ID);
   if (isStarted(member) || membersOf(rows).some((other) => other.name === name))
@@ -47,7 +50,10 @@ export function updateMember(rows: WritableRows, { ID, peerURLs }: MemberUpdateR
   setMember(rows, { ...member, peerURLs });
 }
 
-/** A learner takes a member over only once it has caught up, so one that has started is in sync. */
+/**
+ * Promotes an etcd learner member to a full member. It counts as in sync once it has started, because a learner claims
+ * a member only after catching up.
+ */
 export function promoteMember(rows: WritableRows, id: bigint): void {
   const member = memberOf(rows, id);
   if (!member.isLearner) throw new Refusal('can only promote a learner member');
@@ -55,7 +61,7 @@ export function promoteMember(rows: WritableRows, id: bigint): void {
   setMember(rows, { ...member, isLearner: false });
 }
 
-/** One member stays that has started and has no mark: clients take their endpoints from those. */
+/** Refuses to remove the last started full member, because clients get their endpoints from those. */
 function requireNotLast(rows: ReadableRows, id: bigint): void {
   const started = membersOf(rows).filter((member) => isStarted(member) && !member.isLearner);
   if (started.length === 1 && started[0]?.ID === id)
@@ -67,7 +73,10 @@ export function removeMember(rows: WritableRows, id: bigint, version: number): v
   rows.delete(rowKeys.member(memberOf(rows, id).ID));
 }
 
-/** Clients are told that this member leads, as long as it answers. It has no other work than the rest. */
+/**
+ * Implements `MoveLeader`. The member is reported to clients as the leader while it responds, but has no special
+ * duties.
+ */
 export function nameLeader(rows: WritableRows, id: bigint): void {
   const member = membersOf(rows).find(({ ID }) => ID === id);
   if (member === undefined || member.isLearner) throw new Refusal('bad leader transferee');

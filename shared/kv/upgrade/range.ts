@@ -1,4 +1,7 @@
-/** A range in a transaction. Nobody gets its answer, but the rows that it reads count as work of its command, in their order. */
+/**
+ * Executes a range inside an old transaction. The result is discarded, but the same rows must be read in the same
+ * order, because they count against the command's work budget.
+ */
 import { compareBytes } from '../../base/batch.ts';
 import type { ReadableRows } from '../../machine/state-machine.ts';
 import { RangeRequest_SortOrder as Order, RangeRequest_SortTarget as Target } from '../../wire/gen-store/etcd/rpc.ts';
@@ -9,11 +12,11 @@ import type { Steps } from '../steps.ts';
 import { eachKey, readValues } from './reading.ts';
 import type { Found, Readable } from './reading.ts';
 
-/** The transaction has checked that the revision can be read. */
+/** The caller must have checked that the requested revision is readable. */
 export function* range(rows: ReadableRows, now: Readable, request: RangeRequest): Steps<void> {
   const limit = request.limit > 0n ? Number(request.limit) : Infinity;
   const revision = request.revision > 0n ? Number(request.revision) : now.revision;
-  // Without an order, as in etcd, only the first keys are sorted.
+  // As in etcd, a request without a sort order or filters considers only the first `limit + 1` keys.
   const isCutEarly = (!isSorted(request) || request.sortOrder === Order.NONE) && !hasFilters(request);
   const passed: Found[] = [];
   yield* eachKey(rows, now, boundsOf(request.key, request.rangeEnd), revision, (found) => {
@@ -33,7 +36,7 @@ function passes(request: RangeRequest, { state: { revision, create } }: Found): 
   );
 }
 
-/** Equal keys stay in their order. A transaction may sort at most 16 MiB of values, so the sort needs no pause. */
+/** A stable sort. It does not need to yield, because a transaction may sort at most 16 MiB of values. */
 function* sort(rows: ReadableRows, found: Found[], { sortTarget, sortOrder }: RangeRequest): Steps<Found[]> {
   if (sortTarget === Target.KEY) return found.reverse();
   const sign = sortOrder === Order.DESCEND ? -1 : 1;

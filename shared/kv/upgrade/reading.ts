@@ -1,4 +1,4 @@
-/** Keys and values as they are, and as they were at an earlier revision. */
+/** Reads the keys and values of an old store, at the current or an earlier revision. */
 import { compareBytes } from '../../base/batch.ts';
 import { after, partOf } from '../../base/bytes.ts';
 import type { ReadableRows, Row } from '../../machine/state-machine.ts';
@@ -13,13 +13,16 @@ import { markOver } from './marks.ts';
 import { KIND, readEvent, readKey, rowKeys } from './rows.ts';
 import type { Event } from './rows.ts';
 
-/** After so many events that are looked up, or bytes of values, there is a pause. */
+/** A read yields after this many event lookups, or this many bytes of values. */
 const PAUSE_EVENTS = 100;
 export const PAUSE_BYTES = 1024 * 1024;
-/** What a key needs in an answer beyond its name and value. It decides results. */
+/**
+ * The bytes charged for each key in a response, in addition to its key and value. It determines the effect of a
+ * command, so it must not change.
+ */
 const KEY_BYTES = 64;
 
-/** What a reader needs of the head. The revisions from `compacted` to `revision` can be read. */
+/** The fields of the head that a reader needs. The revisions from `compacted` to `revision` can be read. */
 export type Readable = Readonly<Pick<Head, 'revision' | 'compacted' | 'swept' | 'deletedAt' | 'marks'>>;
 
 export interface Found {
@@ -29,20 +32,20 @@ export interface Found {
 
 export interface Page<T> {
   readonly items: readonly T[];
-  /** The key at which the next one begins; undefined after the last. */
+  /** The key at which the next page begins. Undefined on the last page. */
   readonly next: Uint8Array | undefined;
 }
 
 export interface Newest extends KeyState {
-  /** It stands in a `deleted` row. */
+  /** Set if the state comes from a `deleted` row instead of a `key` row. */
   readonly isApart?: true;
 }
 
-/** Rows from which an answer is made. */
+/** The rows from which a response is built, with optional hooks that enforce limits. */
 export interface AnswerRows extends ReadableRows {
   /** Counts one more key that was found. Throws a Refusal if there are too many. */
   readonly hold?: () => void;
-  /** Throws a Refusal if there is no time to read a value of this size. */
+  /** Throws a Refusal if the work budget does not allow reading a value of this size. */
   readonly expectValue?: (bytes: number) => void;
 }
 
@@ -53,17 +56,20 @@ export function stateOf(rows: ReadableRows, { marks }: Readable, key: Uint8Array
   return state === undefined || state.version === 0 || markOver(marks, key, state) !== undefined ? undefined : state;
 }
 
-/** Whether a key that has its rows is deleted by a mark. */
+/** Whether a key is deleted by an unsettled mark, although its rows still exist. */
 export function isMarked(rows: ReadableRows, now: Readable, key: Uint8Array): boolean {
   return now.marks.some((mark) => isWithin(mark, key)) && stateOf(rows, now, key) === undefined;
 }
 
-/** The state after the key's newest stored event, also if that deleted it. A mark may have deleted it since. */
+/**
+ * Returns the state after the key's newest stored event, even if that is a deletion. Unsettled marks are not taken into
+ * account.
+ */
 export function newestOf(rows: ReadableRows, { deletedAt, swept }: Readable, key: Uint8Array): Newest | undefined {
   const row = rows.get(rowKeys.key(key));
   if (row !== undefined) return readKey(row);
-  // Only if there can be one. Commands up to version 8 must not read more than they always did: their work decides
-  // results.
+  // Look for a `deleted` row only if one can exist. Commands up to version 8 must not read any additional row, because
+  // their work count determines their results.
   const deleted = deletedAt < Math.max(1, swept) ? undefined : rows.get(rowKeys.deleted(key));
   return deleted === undefined ? undefined : { ...readKey(deleted), isApart: true };
 }
@@ -73,7 +79,7 @@ export function eventAt(rows: ReadableRows, place: Place): Event | undefined {
   return row === undefined ? undefined : readEvent(row);
 }
 
-/** Tells when it is time for a pause: events are read with their values, of any size. */
+/** Decides when to yield while following a key's history, whose events can have values of any size. */
 class Pace {
   #bytes = 0;
 
@@ -86,8 +92,8 @@ class Pace {
 }
 
 /**
- * The key's state at a revision, found through the events that were replaced since. What a compaction swept away was
- * deleted or not there yet at every revision that can still be read.
+ * Returns the key's state at `revision`, by following its events backwards. If the chain ends at a swept event, the key
+ * did not exist at any revision that is still readable.
  */
 function* stateAt(rows: ReadableRows, newest: KeyState, revision: number, pace: Pace): Steps<KeyState | undefined> {
   let event = eventAt(rows, newest);
@@ -146,7 +152,10 @@ export function* eachKey(
   }
 }
 
-/** The first keys of a range with their newest stored states, in order. `withDeleted`: also those in `deleted` rows. */
+/**
+ * Returns the first page of a range's keys, in order, with their newest stored states. With `withDeleted`, keys in
+ * `deleted` rows are included.
+ */
 export function pageOfKeys(rows: ReadableRows, bounds: Bounds, withDeleted = false): Page<Found> {
   const present = pageOf(rows, 'key', bounds);
   if (!withDeleted) return present;
@@ -160,7 +169,7 @@ function pageOf(rows: ReadableRows, kind: 'key' | 'deleted', { from, below }: Bo
   const end = below === undefined ? rowKeys.all(KIND[kind])[1] : rowKeys[kind](below);
   const items: Found[] = [];
   let left = PAGE;
-  // Nothing else may be read while the loop runs.
+  // No other row may be read while this iterator is open.
   for (const row of rows.range(rowKeys[kind](from), end)) {
     const key = partOf(row.key, 1);
     items.push({ key, state: readKey(row.value) });

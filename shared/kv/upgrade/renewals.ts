@@ -1,13 +1,13 @@
 /**
- * Renewals are many, and to read and rewrite a row for each would cost more than all else that they need. So the rows
- * of a lease stay as they are, and its new deadline is appended to a queue of rows, a hundred renewals in each:
+ * The queue of lease renewals. Reading and rewriting a row for each renewal would dominate its cost. So a lease's own
+ * rows stay unchanged, and its new deadline is appended to a queue of rows with up to 128 renewals each:
  *
  *   renewals         → the numbers of the first row of the queue, and of the next
  *   renewals number  → for each renewal: id, seconds to live, deadline. A lease that ends gets an entry with 0 seconds.
  *
- * An index in memory has the last entry of each lease. It says nothing that the rows do not say, and is read from them
- * anew whenever it may differ, so all learners come to the same results (R11). As the queue grows, its first rows go,
- * and the entries in them that still count are appended again.
+ * An in-memory index holds the latest entry of each lease. It is derived from the rows, and is rebuilt whenever it may
+ * differ from them, so all learners get the same results (R11). As the queue grows, its first rows are deleted, and
+ * their entries are appended again if they are still current.
  */
 import { putNumber } from '../../base/bytes.ts';
 import { Fifo } from '../../base/fifo.ts';
@@ -20,40 +20,49 @@ import type { Lease } from './rows.ts';
 
 /** Commands from this version on use the queue. */
 export const RENEWALS_VERSION = 9;
-/** Of an id in a command and in an entry. The highest byte comes first. */
+/** The size of a lease id in a command and in a queue entry. Ids are big-endian. */
 export const ID_BYTES = 8;
-/** The numbers from here on decide which rows there are, so they belong to the version of commands. */
+/** This and the following constants determine which rows are written, so they must not change. */
 const ENTRY_BYTES = ID_BYTES + 16;
 const ROW_ENTRIES = 128;
-/** The queue is shortened while it has more than so many entries for each lease in it. */
+/** The queue is shortened while it has more than this many entries per lease. */
 const ENTRIES_PER_LEASE = 3;
-/** The index takes about 200 bytes for each lease (R14). Further leases are renewed in their own rows. */
+/**
+ * R14: maximum number of leases in the queue, whose index takes about 200 bytes for each. Further leases are renewed in
+ * their own rows.
+ */
 const LEASES_MAX = 200_000;
-/** Rows between two pauses. */
+/** The number of rows between two yields. */
 const PAUSE_ROWS = 16;
 
 const ENDS = Uint8Array.of(KIND.renewals);
 
-/** An id as the key of a `Map`: four characters. V8 hashes texts with a seed, so nobody can choose ids that collide. */
+/**
+ * A lease id encoded as a four-character string, for use as a `Map` key. V8 hashes strings with a random seed, so
+ * clients cannot choose ids that collide.
+ */
 type LeaseKey = string;
 
 interface Renewal {
   readonly key: LeaseKey;
   readonly ttl: number;
   deadline: number;
-  /** The number of the row that has its last entry; −1 once the lease has ended. */
+  /** The number of the row with this lease's latest entry, or −1 once the lease has ended. */
   row: number;
 }
 
 class Index {
   readonly last = new Map<LeaseKey, Renewal>();
-  /** Whose entries the rows have, and the next one. */
+  /** The entries of each written row, and (below) those of the row that is being filled. */
   readonly rows = new Fifo<readonly Renewal[]>();
   filling: Renewal[] = [];
   entries = 0;
   /** The number of the next row. */
   next: number;
-  /** A command has changed the index and not yet the rows. If that command is abandoned, the next one reads the index anew. */
+  /**
+   * True while a command has changed the index but not yet the rows. If that command is abandoned, the next one
+   * rebuilds the index.
+   */
   mayDiffer = false;
 
   constructor(next: number) {
@@ -68,7 +77,7 @@ class Index {
     return this.entries > ENTRIES_PER_LEASE * this.last.size;
   }
 
-  /** An entry of the next row. `last`: the one before it of this lease. */
+  /** Adds an entry to the row that is being filled. `last` is the lease's previous entry. */
   note(key: LeaseKey, ttl: number, deadline: number, last = this.last.get(key)): void {
     const renewal = last ?? { key, ttl, deadline, row: -1 };
     renewal.deadline = deadline;
@@ -86,7 +95,7 @@ class Index {
   }
 }
 
-/** When a lease is over. */
+/** Returns a lease's effective deadline: the later of those in its row and in the queue. */
 type DeadlineOf = (id: bigint, lease: Lease) => number;
 
 export function* deadlines(rows: ReadableRows): Steps<DeadlineOf> {
@@ -99,7 +108,7 @@ export interface Cache {
   kept?: Index;
 }
 
-/** The queue as one command changes it. Call `open` before anything else, and `close` at the end. */
+/** One command's access to the renewal queue. Call `open` before anything else, and `close` at the end. */
 export class Renewals {
   readonly #rows: WritableRows;
   readonly #cache: Cache;
@@ -108,7 +117,10 @@ export class Renewals {
   #row: DataView | undefined;
   #added = 0;
 
-  /** `rows`: their work must not be counted, because it is more at a learner that has to read the index. */
+  /**
+   * Accesses to `rows` must not count against the work budget, because a learner that has to rebuild the index reads
+   * more than the others.
+   */
   constructor(rows: WritableRows, cache: Cache) {
     this.#rows = rows;
     this.#cache = cache;
@@ -125,7 +137,7 @@ export class Renewals {
     return this.#index !== undefined;
   }
 
-  /** Only leases that live have one. */
+  /** Returns the lease's latest entry. Undefined if the lease has ended or is not in the queue. */
   lastOf(key: LeaseKey): Renewal | undefined {
     return this.#opened.last.get(key);
   }
@@ -135,7 +147,7 @@ export class Renewals {
     return this.#opened.last.size < LEASES_MAX;
   }
 
-  /** `last`: what `lastOf` says. */
+  /** Appends an entry to the queue. `last` must be the result of `lastOf(key)`. */
   add(key: LeaseKey, ttl: number, deadline: number, last: Renewal | undefined): void {
     const index = this.#opened;
     const row = (this.#row ??= new DataView(new ArrayBuffer(ROW_ENTRIES * ENTRY_BYTES)));
@@ -149,7 +161,7 @@ export class Renewals {
     if (index.filling.length === ROW_ENTRIES) this.#writeRow(index);
   }
 
-  /** The lease has ended, and another one may get its id. */
+  /** Records that a lease has ended, so that a new lease with the same id does not inherit its deadline. */
   remove(key: LeaseKey): void {
     const last = this.lastOf(key);
     if (last !== undefined) this.add(key, 0, 0, last);
@@ -158,7 +170,7 @@ export class Renewals {
   *close(): Steps<void> {
     const index = this.#index;
     if (index?.mayDiffer === true) {
-      // Faster than it has grown, and not all at once.
+      // Shorten the queue faster than this command has grown it, but only by a bounded amount.
       for (let left = (ENTRIES_PER_LEASE + 1) * this.#added; left > 0 && index.isLong;) {
         left -= this.#dropFirst(index);
         if (index.first % PAUSE_ROWS === 0) yield;
@@ -182,7 +194,10 @@ export class Renewals {
     index.endRow();
   }
 
-  /** Returns how many entries the row had. */
+  /**
+   * Deletes the queue's first row, appends its entries again if they are still current, and returns how many entries it
+   * had.
+   */
   #dropFirst(index: Index): number {
     if (index.rows.length === 0) this.#writeRow(index);
     const { first } = index;

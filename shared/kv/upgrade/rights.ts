@@ -1,6 +1,4 @@
-/**
- * The users, roles and permissions of a store, as in etcd. While they are switched off, everybody may do everything.
- */
+/** The users, roles and permissions of an old store, as in etcd. While authentication is off, every check passes. */
 import { compareBytes } from '../../base/batch.ts';
 import { after } from '../../base/bytes.ts';
 import { idKey } from '../../base/id-key.ts';
@@ -23,33 +21,39 @@ export const ROOT = 'root';
 
 interface Rights {
   readonly isOn: boolean;
-  /** Rises with every change of users and roles. Changes of keys that were allowed by an earlier one are refused. */
+  /**
+   * The auth revision, which increases with every change to users or roles. A write that was authorized at an earlier
+   * one is refused.
+   */
   readonly revision: number;
-  /** Signs the tokens of users. */
+  /** The key that signs users' tokens. */
   readonly tokenKey: Uint8Array;
 }
 
-/** Who asks. `revision`: that of the rights when this was found out; 0 for nobody. */
+/**
+ * The caller of a request. `revision` is the auth revision at which the caller was authenticated, or 0 if it is
+ * anonymous.
+ */
 interface Asker {
   readonly user: string;
   readonly revision: number;
 }
 
 /**
- * From this version of commands on, the searches of a request are limited when it is applied: its leases may have got
- * keys on its way.
+ * From this command version on, the searches for keys of leases are also limited when a request is applied, because its
+ * leases may have gained keys since it was proposed.
  */
 export const SEARCHES_VERSION = 8;
 /**
- * It decides results, so it belongs to that version. The learner that takes a request allows 20,000, but looks only at
- * pauses. What it lets through must pass here, unless its leases have changed.
+ * The limit on those searches. It determines the effect of a command, so it must not change. The proposing learner
+ * allowed 20,000 but checked only at yields, so this is slightly higher, to accept everything that passed there.
  */
 const APPLIED_SEARCHES_MAX = 20_250;
 
 const NOTHING = new Uint8Array(0);
-/** Searches for keys of leases after which there is a pause. */
+/** The number of searches for keys of leases between two yields. */
 const PAUSE_SEARCHES = 250;
-/** The same for bytes of the caller's row, which is read for each lease. */
+/** Also yield after reading this many bytes of the caller's user row, which is read again for each lease. */
 const PAUSE_BYTES = 8 * 1024 * 1024;
 
 export function readRights(rows: ReadableRows): Rights {
@@ -80,7 +84,10 @@ export function roleOf(rows: ReadableRows, name: string): Role | undefined {
   return row === undefined ? undefined : Role.decode(row);
 }
 
-/** Stays the same exactly as long as the tokens of this user are valid. Undefined if there is no such user. */
+/**
+ * Returns a hash that changes exactly when this user's tokens become invalid. Returns undefined if there is no such
+ * user.
+ */
 function loginOf(rows: ReadableRows, name: string): Uint8Array | undefined {
   const user = userOf(rows, name);
   return user === undefined
@@ -88,24 +95,30 @@ function loginOf(rows: ReadableRows, name: string): Uint8Array | undefined {
     : sha256(new ByteWriter().raw(readRights(rows).tokenKey).raw(user.password).done());
 }
 
-/** What one caller may do. Every method throws a Refusal if it may not. */
+/** Permission checks for one caller. Every check throws a Refusal if it fails. */
 export class Access {
   readonly #rows: ReadableRows;
   readonly #rights: Rights;
   readonly #asker: Asker;
-  /** What the caller may read, and what it may write; found out when it is first asked for. */
+  /** The ranges that the caller may read and write, computed on first use. */
   readonly #spans = new Map<Permission_Type, Spans>();
-  /** Leases that the caller may use: it may hang thousands of keys on one. */
+  /**
+   * The leases that have already passed `useLease`. They are cached because a caller may attach thousands of keys to
+   * one lease.
+   */
   readonly #usable = new Set<string>();
   readonly #now: Readable;
-  /** Searches for keys of leases so far: one for each lease, and one for each permitted range in which it has keys. */
+  /**
+   * The number of searches for keys of leases so far: one for each lease, and one for each permitted range in which it
+   * has keys.
+   */
   #searches = 0;
   #searchesMax = Infinity;
   #pauseAt = PAUSE_SEARCHES;
   #hasRootRole: boolean | undefined;
   #bytesSincePause = 0;
 
-  /** `now` is the head of the command, which is not in the rows yet. */
+  /** `now` is the command's current head, which has not been written to the rows yet. */
   constructor(rows: ReadableRows, asker: Asker, now: Readable) {
     this.#now = now;
     this.#rows = rows;
@@ -114,14 +127,14 @@ export class Access {
   }
 
   /**
-   * Limits the searches of the request that begins now. Those of the caller's earlier requests do not count. The end of
+   * Sets the search limit for the next request, not counting the caller's earlier requests. From version 9 on, revoking
    * a lease has no limit.
    */
   limitSearches(hasLimit: boolean): void {
     this.#searchesMax = hasLimit ? this.#searches + APPLIED_SEARCHES_MAX : Infinity;
   }
 
-  /** Whether these are those of the same caller. They stay right until somebody else changes something. */
+  /** Whether this object is for the same caller and auth revision, so that it can be reused. */
   isOf({ user, revision }: Asker): boolean {
     return this.#asker.user === user && this.#asker.revision === revision;
   }
@@ -134,14 +147,14 @@ export class Access {
     this.#require(key, rangeEnd, Permission_Type.WRITE);
   }
 
-  /** Any user may go on, but somebody who is none may not. */
+  /** Requires an authenticated user, with any permissions. */
   identify(): void {
     if (this.#rights.isOn && this.#asker.revision === 0) throw new Refusal('user name is empty');
   }
 
   /**
-   * The token must not have ended since a learner checked it. The revision cannot tell that: each change of users
-   * raises it, so of two at the same time one would be refused.
+   * Refuses the request if the caller's token was invalidated after a learner checked it. The auth revision cannot be
+   * used for this: every change to users raises it, so one of two concurrent changes would be refused.
    */
   requireLogin(login: Uint8Array): void {
     if (!this.#rights.isOn) return;
@@ -149,7 +162,7 @@ export class Access {
     if (present === undefined || compareBytes(present, login) !== 0) throw new Refusal('revision of auth store is old');
   }
 
-  /** Everything that only root may do. */
+  /** Requires the role `root`. */
   manage(): void {
     if (!this.#rights.isOn) return;
     const { user: name } = this.#asker;
@@ -159,7 +172,7 @@ export class Access {
     if (!user.roles.includes(ROOT)) throw new Refusal('permission denied');
   }
 
-  /** Whoever ends a lease, or hangs a key on it, decides over all its keys. */
+  /** Revoking a lease or attaching a key to it requires write permission on all its keys. */
   *useLease(id: bigint): Steps<void> {
     if (!this.#rights.isOn || this.#usable.has(idKey(id)) || leaseOf(this.#rows, id) === undefined || this.#isRoot())
       return;
@@ -174,7 +187,7 @@ export class Access {
     if (prevKv) this.read(key, NOTHING);
   }
 
-  /** A transaction needs the rights for both branches. */
+  /** A transaction needs the permissions for both of its branches, whichever is taken. */
   *txn({ compare, success, failure }: TxnRequest): Steps<void> {
     if (!this.#rights.isOn) return;
     for (const { key, rangeEnd } of compare) this.read(key, rangeEnd);
@@ -202,8 +215,8 @@ export class Access {
   }
 
   #isRoot(): boolean {
-    // The row is read every time, because the work that is counted for it decides results (R11). It may take 10 ms to
-    // decode.
+    // R11: read the row every time, because its counted work determines the command's results. Decode it only once,
+    // because that can take 10 ms.
     const row = this.#rows.get(rowKeys.user(this.#asker.user));
     this.#bytesSincePause += row?.length ?? 0;
     return (this.#hasRootRole ??= row !== undefined && User.decode(row).roles.includes(ROOT));
@@ -215,8 +228,8 @@ export class Access {
   }
 
   /**
-   * Looks for keys of the lease where nothing is allowed, and not at each of its keys: all learners do this for every
-   * change with a lease, and a user may hang any number of keys on it.
+   * Requires write permission on every key of a lease. A lease can have very many keys, and every learner runs this for
+   * each change with a lease, so it skips over each permitted range instead of checking each key.
    */
   *#requireKeysOf(id: bigint): Steps<void> {
     this.#countSearch();
@@ -250,7 +263,7 @@ export class Access {
     const user = userOf(this.#rows, name);
     if (user === undefined) throw new Refusal('permission denied');
     if (user.roles.includes(ROOT)) return new Spans([{ from: NOTHING, below: undefined }]);
-    // The rows are read every time, because the work that is counted for them decides results (R11).
+    // R11: read the role rows every time, because their counted work determines the command's results.
     const roles = user.roles.flatMap((role) => this.#rows.get(rowKeys.role(role)) ?? []);
     const permissions = roles.flatMap((row) => Role.decode(row).keyPermission);
     const granting = permissions.filter(({ permType }) => permType === type || permType === Permission_Type.READWRITE);

@@ -53,40 +53,43 @@ export const KIND = {
   leader: 65,
 } as const;
 
-/** Up to version 8, of a client's key and of the bounds of a permission: the longest row with a key has nine more. */
+/**
+ * The maximum length of a client's key and of a permission's bounds up to version 8. The longest row key adds nine
+ * bytes to it.
+ */
 export const PLAIN_KEY_BYTES_MAX = KEY_BYTES_MAX - 9;
-/** Of the name of a user or role. Every request and token of a user has its name. */
+/** The maximum length of a user or role name. A user's name is part of each of their requests and tokens. */
 export const NAME_BYTES_MAX = PLAIN_KEY_BYTES_MAX;
 
 export interface Event extends KeyState {
   readonly key: Uint8Array;
   readonly value: Uint8Array;
-  /** The event that this one replaced; revision 0 for none. */
+  /** The place of the event that this one replaced. Its revision is 0 if there is none. */
   readonly before: Place;
 }
 
 /**
- * A deletion whose events take `count` places from this one on. It covers the keys with from ≤ key < below that were
- * there before it.
+ * A large deletion (`marks.ts`), whose events occupy `count` places from this one on. It covers the keys with from ≤
+ * key < below that existed before it.
  */
 export interface Mark extends Place {
   readonly count: number;
   readonly from: Uint8Array;
   readonly below: Uint8Array;
-  /** It covers only the keys of this lease; 0: all. */
+  /** If not 0, the mark covers only the keys attached to this lease. */
   readonly lease: bigint;
 }
 
 export interface Lease {
-  /** Seconds. */
+  /** The granted TTL in seconds. */
   readonly ttl: number;
-  /** Milliseconds on the clock of the store. The queue of renewals may have a later one. */
+  /** The deadline in milliseconds on the lease clock. The renewal queue may hold a later one. */
   readonly deadline: number;
-  /** It has no more keys than this. Undefined until they are counted. */
+  /** An upper bound on the number of attached keys. Undefined until they are first counted. */
   readonly keysAtMost?: number | undefined;
 }
 
-/** A row that says all by its key. */
+/** The placeholder value of a row whose key carries all its information. */
 export const PRESENT = Uint8Array.of(1);
 
 export type { KeyState, Place };
@@ -115,16 +118,16 @@ export const rowKeys = {
   member: (id: bigint): Uint8Array => prefixed(KIND.member, idBytes(id)),
   user: (name: string): Uint8Array => prefixed(KIND.user, new TextEncoder().encode(name)),
   role: (name: string): Uint8Array => prefixed(KIND.role, new TextEncoder().encode(name)),
-  /** All rows of a kind: [first, below). */
+  /** Returns the key range [first, below) of all rows of one kind. */
   all: (kind: number): [Uint8Array, Uint8Array] => [Uint8Array.of(kind), Uint8Array.of(kind + 1)],
-  /** The keys that hang on a lease: [first, below). */
+  /** Returns the key range [first, below) of a lease's `attached` rows. */
   attachedTo: (id: bigint): [Uint8Array, Uint8Array] => {
     const next = id === -1n ? Uint8Array.of(KIND.attached + 1) : prefixed(KIND.attached, idBytes(id + 1n));
     return [prefixed(KIND.attached, idBytes(id)), next];
   },
 };
 
-/** The place in the key of an event. */
+/** Parses the place from the key of an `event` row. */
 export function placeIn(key: Uint8Array): Place {
   return { revision: numberAt(key, 1), sub: uint32At(key, 9) };
 }
@@ -134,7 +137,7 @@ export function deadlineIn(key: Uint8Array): number {
   return numberAt(key, 1);
 }
 
-/** The lease or member in a row's key; `at`: where it begins. */
+/** Parses the lease or member id that starts at the offset `at` of a row's key. */
 export function idIn(key: Uint8Array, at = 1): bigint {
   return new DataView(key.buffer, key.byteOffset, key.byteLength).getBigInt64(at);
 }

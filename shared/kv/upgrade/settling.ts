@@ -1,4 +1,7 @@
-/** Writes the rows of the deletions that marks stand for (`marks.ts`). No answer and no event changes by that. */
+/**
+ * Settles marks (`marks.ts`) by writing the rows of the deletions that they stand for. This changes nothing that
+ * clients see.
+ */
 import type { WritableRows } from '../../machine/state-machine.ts';
 import type { Steps } from '../steps.ts';
 import type { Head, Unsettled } from './head.ts';
@@ -10,10 +13,13 @@ import type { Found, Page } from './reading.ts';
 import { Writing } from './writing.ts';
 
 /**
- * A sweep ends with the page of keys in which it reaches this weight. Part of what the command means: never change it.
+ * One call of `settle` stops after the page in which the keys reach this weight. It determines the effect of a command,
+ * so it must not change.
  */
 const WEIGHT_MAX = 1_000;
-/** Keys between two pauses. A long read takes one step in each, and must not be held up. */
+/**
+ * The number of keys between two yields. It is small because a concurrent long read advances only one step per yield.
+ */
 const PAUSE_KEYS = 100;
 
 /** Settles a part of the oldest marks. */

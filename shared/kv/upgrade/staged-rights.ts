@@ -1,4 +1,4 @@
-/** The users and roles of a state that is installed, for `install.ts`. */
+/** Stages the users and roles of an install, for `install.ts`. */
 import { compareBytes } from '../../base/batch.ts';
 import { decodeText } from '../../base/text.ts';
 import { encodeText } from '../../machine/json.ts';
@@ -11,7 +11,7 @@ import { readRights, roleOf, ROOT, userOf, writeRights } from './rights.ts';
 import { NAME_BYTES_MAX } from './rows.ts';
 import { byBytes, deleteUsersAndRoles, GRANTS_MAX, namesOf, putRole, putUser } from './users.ts';
 
-/** Users that an answer names. */
+/** Maximum number of users that an install's response lists as having no password. */
 const NAMED_MAX = 1_000;
 
 export function stageRole(idle: WritableRows, role: Role): void {
@@ -29,17 +29,18 @@ export function stageUser(idle: WritableRows, user: User): void {
 }
 
 interface Login {
-  /** At the source. */
+  /** Whether authentication was on in the source store. */
   readonly isOn: boolean;
-  /** Empty: root stays as it is staged. */
+  /** The new password hash of root. If it is empty, root stays as staged. */
   readonly rootHash: string;
-  /** A new one, so that no token of the replaced state is valid. */
+  /** A new signing key, so that no token of the replaced state stays valid. */
   readonly tokenKey: Uint8Array;
 }
 
 /**
- * Completes the staged users. An install never opens a store: if login is on here, it stays on, and a user who comes
- * without a password keeps the one that it has here. While login is off, anybody may have set that one.
+ * Finalizes the staged users. An install never turns authentication off: if it is on in this store, it stays on, and a
+ * staged user without a password keeps their current one. If it is off, that password is not kept, because anyone could
+ * have set it.
  */
 export function* settleRights(
   idle: WritableRows,
@@ -63,14 +64,15 @@ export function* settleRights(
   }
   const auth = isOn || here.isOn;
   if (auth && userOf(idle, ROOT)?.roles.includes(ROOT) !== true) throw new Refusal('root user does not have root role');
-  // Changes that the replaced rights allowed, and that are still on their way, are refused.
+  // Raise the auth revision, so that requests still in flight that were authorized under the old permissions are
+  // refused.
   writeRights(idle, { isOn: auth, revision: here.revision + 1, tokenKey });
   return { auth, withoutPassword };
 }
 
 /**
- * Anybody may have made the users of a source without login, and given them any role. So those of this store stay in
- * their place.
+ * Replaces the staged users and roles with this store's own. This is for a source with authentication off, where anyone
+ * could have created users and given them any role.
  */
 function* keepRights(idle: WritableRows, live: ReadableRows): Steps<void> {
   yield* deleteUsersAndRoles(idle);

@@ -1,4 +1,4 @@
-/** Turns the records of a state into the rows of the idle bank, for `install.ts`. */
+/** Writes the records of an install as rows of the idle bank, for `install.ts`. */
 import { LIMITS } from '../../base/limits.ts';
 import type { WritableRows } from '../../machine/state-machine.ts';
 import { Event_EventType, KeyValue } from '../../wire/gen-store/etcd/kv.ts';
@@ -15,20 +15,23 @@ import { idIn, KIND, PRESENT, readKey, rowKeys, writeEvent, writeKey, writeLease
 import { stageRole, stageUser } from './staged-rights.ts';
 import { count } from './usage.ts';
 
-/** What the head must know of the staged state. */
+/** Totals of the staged state, from which the head is updated when it goes live. */
 export interface Tally {
-  /** Keys may share a revision. Nobody can watch it any more, so any number that differs will do for their order. */
+  /**
+   * The `sub` for the next staged key. Keys may share a revision, but no client can watch it any more, so `sub` only
+   * needs to be unique.
+   */
   sub: number;
-  /** Of keys and values. */
+  /** The total bytes of the staged keys and values. */
   bytes: number;
-  /** The greatest one of a key. */
+  /** The highest revision of any staged key. */
   revision: number;
   hasLongKeys: boolean;
-  /** When the leases begin, on the clock of the store. */
+  /** The time on the lease clock from which the TTLs of the staged leases run. */
   readonly clock: number;
 }
 
-/** Throws a Refusal for a record that no store can have. */
+/** Stages one record. Throws a Refusal if it is invalid. */
 export function stage(idle: WritableRows, tally: Tally, record: Recorded | undefined): void {
   switch (record?.$case) {
     case 'key':
@@ -44,7 +47,10 @@ export function stage(idle: WritableRows, tally: Tally, record: Recorded | undef
   }
 }
 
-/** The key loses what was staged for it, so the bank has no history and does not grow with the changes. */
+/**
+ * Applies a put or deletion to the staged keys. It replaces the key's staged rows, so the bank keeps no history and
+ * does not grow with the number of changes.
+ */
 export function stageChange(idle: WritableRows, tally: Tally, { type, kv = KeyValue.create() }: Event): void {
   const { key } = kv;
   const row = idle.get(rowKeys.key(key));
@@ -58,7 +64,10 @@ export function stageChange(idle: WritableRows, tally: Tally, { type, kv = KeyVa
   if (type !== Event_EventType.DELETE) putKey(idle, tally, kv);
 }
 
-/** Throws a Refusal for a key that would never end. It looks at one key of each lease. */
+/**
+ * Throws a Refusal if a staged key is attached to a lease that does not exist, since it would never expire. Only one
+ * key of each lease is read.
+ */
 export function* requireLeases(idle: WritableRows): Steps<void> {
   const [first, end] = rowKeys.all(KIND.attached);
   for (let [from, seen] = [first, 1]; from[0] === KIND.attached; seen++) {
@@ -99,7 +108,7 @@ function putKey(idle: WritableRows, tally: Tally, kv: KeyValue): void {
   tally.hasLongKeys ||= weightOf({ hasLongKeys: true }, key) > 1;
 }
 
-/** It gets its whole time, not what was left of it: its holder needs time to find this store. */
+/** Stages a lease with its full TTL instead of the remaining time, because its holder needs time to find this store. */
 function stageLease(idle: WritableRows, { clock }: Tally, { id, grantedTtl }: SnapshotLease): void {
   if (grantedTtl > TTL_MAX) throw new Refusal('too large lease TTL');
   if (leaseOf(idle, id) !== undefined) throw new Refusal('lease already exists');

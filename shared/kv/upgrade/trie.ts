@@ -23,14 +23,14 @@ const CHUNK_AT = 1 + NODE_BYTES;
 const FIRST_NODE = new Uint8Array(NODE_BYTES);
 const TRIE = Uint8Array.of(KIND.trie);
 const LINK = Uint8Array.of(0);
-/** Above the rest of every key in a node. */
+/** A suffix that sorts after every chunk in a node, for use as the end of a range. */
 const NODE_END = new Uint8Array(CHUNK_BYTES + 1).fill(0xff);
 
 export function readableWithTrie(rows: ReadableRows): ReadableRows {
   return { get: (key) => rows.get(rowKeyOf(key)), range: (from, below) => rangeOf(rows, from, below) };
 }
 
-/** The first long key sets `hasTrie`. */
+/** Wraps `rows` to accept keys of any length. Writing the first long key sets `head.hasTrie`. */
 export function writableWithTrie(rows: WritableRows, head: Pick<Head, 'hasTrie'>): WritableRows {
   return {
     get: (key) => rows.get(rowKeyOf(key)),
@@ -53,7 +53,7 @@ export function writableWithTrie(rows: WritableRows, head: Pick<Head, 'hasTrie'>
   };
 }
 
-/** The key of the row that holds the value for this one. */
+/** Returns the key of the stored row that holds the value for `key`. */
 export function rowKeyOf(key: Uint8Array): Uint8Array {
   return key.length <= KEY_BYTES_MAX ? key : pathOf(key).leaf;
 }
@@ -69,7 +69,10 @@ function pathOf(key: Uint8Array): { readonly links: Uint8Array[]; readonly leaf:
   return { links, leaf: joined([TRIE, node, key.subarray(at)]) };
 }
 
-/** The last node of a path gains or loses a row. A node is there while it has any. */
+/**
+ * Updates the row counts along a path after its last node has gained or lost a row. A link exists only while the node
+ * behind it has rows.
+ */
 function count(rows: WritableRows, links: readonly Uint8Array[], more: 1 | -1): void {
   for (const link of [...links].reverse()) {
     const row = rows.get(link);
@@ -81,7 +84,7 @@ function count(rows: WritableRows, links: readonly Uint8Array[], more: 1 | -1): 
   }
 }
 
-/** It never has two ranges open. */
+/** Merges ordinary rows and trie rows in key order, without ever having two range iterators open at once. */
 function* rangeOf(rows: ReadableRows, from: Uint8Array, below: Uint8Array | undefined): Iterable<Row> {
   for (let next = from; ;) {
     const long = firstIn(rows, next, below);
@@ -95,7 +98,7 @@ function* rangeOf(rows: ReadableRows, from: Uint8Array, below: Uint8Array | unde
 /** The first row of the trie with from ≤ key < below. */
 function firstIn(rows: ReadableRows, from: Uint8Array, below: Uint8Array | undefined): Row | undefined {
   const isInside = (key: Uint8Array): boolean => below === undefined || compareBytes(key, below) < 0;
-  // Up the path of `from`, to the first node that has something beside it or behind it.
+  // Walk up the path of `from` until a node has a row at or after that path.
   const { links, leaf } = pathOf(from);
   let row = firstOfNode(rows, leaf);
   while (row === undefined) {
@@ -105,7 +108,7 @@ function firstIn(rows: ReadableRows, from: Uint8Array, below: Uint8Array | undef
   }
   const chunks = [from.subarray(0, links.length * CHUNK_BYTES), chunkOf(row)];
   if (!isInside(joined(chunks))) return undefined;
-  // Then down, always by the first row.
+  // Then walk down to a leaf, always taking the first row of each node.
   while (row.key.length > CHUNK_AT + CHUNK_BYTES) {
     row = firstOfNode(rows, joined([TRIE, sha256(row.key)]));
     if (row === undefined) throw new Error('the rest of a long key is missing');

@@ -1,6 +1,6 @@
 /**
- * etcd's Txn. All comparisons, those of inner transactions included, see the store as it was before; then the chosen
- * branch is checked as a whole, and only then does anything change.
+ * etcd's `Txn` for an old store. All comparisons, including those of nested transactions, see the store as it was
+ * before the transaction. The chosen branch is then validated as a whole before anything changes.
  */
 import { compareBytes } from '../../base/batch.ts';
 import type { ReadableRows } from '../../machine/state-machine.ts';
@@ -33,7 +33,10 @@ const PAUSE_OPS = 50;
 const NOTHING = new Uint8Array(0);
 const ABSENT: KeyState = { revision: 0, sub: 0, create: 0, version: 0, lease: 0n, size: 0 };
 
-/** The branch that was chosen, and those of the transactions within it, by their places. */
+/**
+ * The chosen branch of a transaction. `inner` holds the chosen branch of each nested transaction, at the same index as
+ * in `ops`.
+ */
 interface Branch {
   readonly ops: readonly RequestOp[];
   readonly inner: readonly (Branch | undefined)[];
@@ -42,7 +45,7 @@ interface Branch {
 /** From this version of commands on, ranges that name a revision are read before their transaction changes anything. */
 const PAST_FIRST_VERSION = 6;
 
-/** Throws a Refusal before anything changes. */
+/** Applies a transaction. Any Refusal is thrown before the first change. */
 export function* txn(writing: Writing, request: TxnRequest, answers: Answers): Steps<void> {
   const { rows, head, version } = writing;
   const looked = answers.limited(rows, countOps(request));
@@ -65,7 +68,7 @@ export function* put(writing: Writing, request: PutRequest): Steps<void> {
   putNow(writing, request);
 }
 
-/** With `extents` it leaves a mark, and reads no values. */
+/** Deletes a range. If `extents` is given, the deletion is a large one: it leaves a mark and reads no values. */
 export function* deleteRange(writing: Writing, request: DeleteRangeRequest, extents: Extents | undefined): Steps<void> {
   const bounds = boundsOf(request.key, request.rangeEnd);
   if (extents === undefined) return yield* writing.deleteRange(bounds, request.prevKv);
@@ -98,7 +101,7 @@ function* choose(rows: ReadableRows, now: Readable, request: TxnRequest): Steps<
   return { ops, inner };
 }
 
-/** All operations that will be done, in whatever depth. */
+/** Returns all operations of the chosen branch, including those of nested transactions. */
 function opsOf({ ops, inner }: Branch): readonly RequestOp[] {
   let all = ops;
   for (const within of inner) if (within !== undefined) all = all.concat(opsOf(within));
@@ -115,7 +118,8 @@ function check(rows: ReadableRows, now: Readable, { ops, inner }: Branch, versio
     if (request?.$case === 'requestRange' && request.value.revision !== 0n) {
       const { revision: wanted } = request.value;
       if (wanted > now.revision) throw new Refusal('mvcc: required revision is a future revision');
-      // A negative one, which means the present elsewhere, is below the first compaction here.
+      // As in etcd, a negative revision counts as compacted here, although it means the current revision in a
+      // standalone range.
       if (wanted < now.compacted) throw new Refusal('mvcc: required revision has been compacted');
     }
     const within = inner[at];
@@ -136,7 +140,10 @@ function* run(writing: Writing, { ops, inner }: Branch, extents: Extents | undef
   }
 }
 
-/** Whether every key of the range is as wanted. One that is absent compares as 0; its value never compares. */
+/**
+ * Whether the comparison holds for every key in its range. For an absent key, numeric targets count as 0, and a value
+ * comparison always fails.
+ */
 function* holds(rows: AnswerRows, now: Readable, compare: Compare): Steps<boolean> {
   const { target } = compare;
   const found: Found[] = [];
@@ -174,7 +181,10 @@ function isAsWanted(compare: Compare, state: KeyState, value: Uint8Array): boole
   }
 }
 
-/** How the key's value compares with the given one, which counts as 0 or empty if it belongs to another target. */
+/**
+ * Compares the key's target field with the operand, and returns a negative, zero or positive number. An operand of the
+ * wrong type counts as 0 or empty.
+ */
 function orderOf({ target, targetUnion }: Compare, state: KeyState, value: Uint8Array): number {
   const number = (name: 'version' | 'createRevision' | 'modRevision' | 'lease', own: number | bigint): number => {
     const wanted = targetUnion?.$case === name ? targetUnion.value : 0n;

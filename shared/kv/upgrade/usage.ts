@@ -1,6 +1,6 @@
 /**
- * What a store holds beside its keys. The quota does not cover it, and some calls need all of it in memory, so it has
- * limits of its own (R14). A store has these limits from its first command of version 2 on.
+ * R14: counts and limits an old store's leases, users and roles. The quota does not cover them, and some calls load all
+ * of them into memory. The limits apply from the store's first command of version 2 on.
  */
 import { ByteReader, ByteWriter } from '../../machine/bytes.ts';
 import type { ReadableRows, WritableRows } from '../../machine/state-machine.ts';
@@ -19,13 +19,13 @@ interface Usage {
 const USAGE_MAX: Readonly<Usage> = { leases: 1_000_000, rights: 8 * 1024 * 1024 };
 
 /**
- * What a user or role counts beyond its bytes, and each of its roles or permissions: short ones take time and memory,
- * too.
+ * The bytes charged in addition to the encoded size: for each user or role, and for each of its roles or permissions.
+ * Even short ones take time and memory.
  */
 const ROW_BYTES = 128;
 const GRANT_BYTES = 64;
 
-/** Undefined for a store that has only had commands of version 1. */
+/** Reads the usage row. Returns undefined if the store has only applied commands of version 1. */
 export function usageOf(rows: ReadableRows): Usage | undefined {
   const row = rows.get(rowKeys.usage);
   if (row === undefined) return undefined;
@@ -33,7 +33,7 @@ export function usageOf(rows: ReadableRows): Usage | undefined {
   return { leases: from.varint(), rights: from.varint() };
 }
 
-/** Counts what the store holds, unless that was done before. */
+/** Creates the usage row by counting the existing leases, users and roles, unless it already exists. */
 export function* beginCounting(rows: WritableRows): Steps<void> {
   if (usageOf(rows) !== undefined) return;
   const usage = { leases: 0, rights: 0 };
@@ -44,7 +44,8 @@ export function* beginCounting(rows: WritableRows): Steps<void> {
 }
 
 /**
- * The store holds so much more, or less. Call it before the change: it throws a Refusal for growth beyond the limit.
+ * Adds `more`, which may be negative, to a usage counter. Call this before the change, because it throws a Refusal if
+ * the limit would be exceeded.
  */
 export function count(rows: WritableRows, what: keyof Usage, more: number): void {
   const usage = usageOf(rows);
@@ -55,7 +56,7 @@ export function count(rows: WritableRows, what: keyof Usage, more: number): void
   write(rows, usage);
 }
 
-/** What the row of a user or role counts; 0 for none. */
+/** Returns the size that is charged for the row of a user or role, or 0 if there is no row. */
 export function sizeOfRights(key: Uint8Array, row: Uint8Array | undefined): number {
   if (row === undefined) return 0;
   const grants = key[0] === KIND.user ? User.decode(row).roles : Role.decode(row).keyPermission;

@@ -23,7 +23,7 @@ import { readRights, ROOT, roleOf, userOf, writeRights } from './rights.ts';
 import { KIND, NAME_BYTES_MAX, rowKeys } from './rows.ts';
 import { count, sizeOfRights } from './usage.ts';
 
-/** Permissions of a role, and roles of a user. Each change writes all of them. */
+/** Maximum number of permissions of a role, and of roles of a user. Each change rewrites the whole list. */
 export const GRANTS_MAX = 1_000;
 
 export function enableAuth(rows: WritableRows, tokenKey: Uint8Array): void {
@@ -40,7 +40,7 @@ export function disableAuth(rows: WritableRows): void {
   if (isOn) writeRights(rows, { isOn: false, revision: revision + 1, tokenKey });
 }
 
-/** The learner that was asked has made a hash of the password. */
+/** The request contains only the password's hash, which the proposing learner has computed. */
 export function addUser(rows: WritableRows, { name, options, hashedPassword }: AuthUserAddRequest): void {
   if (name === '') throw new Refusal('user name is empty');
   requireShort(name);
@@ -122,7 +122,10 @@ function usersOf(rows: ReadableRows): User[] {
   return [...rows.range(...rowKeys.all(KIND.user))].map(({ value }) => User.decode(value));
 }
 
-/** In the order of their bytes. No row is decoded: the roles of one store may take 30 MB of the heap. */
+/**
+ * Returns the names of all users or roles in byte order. Values are not decoded, because a store's roles can take 30 MB
+ * of heap.
+ */
 export function* namesOf(rows: ReadableRows, kind: 'user' | 'role'): Steps<string[]> {
   const names: string[] = [];
   yield* eachRow(rows, rowKeys.all(KIND[kind]), ({ key }) => names.push(decodeText(key.subarray(1))));
@@ -188,7 +191,7 @@ function changed(rows: WritableRows): void {
   writeRights(rows, { ...rights, revision: rights.revision + 1 });
 }
 
-/** As their bytes are ordered, not as UTF-16. */
+/** Compares strings by their UTF-8 bytes instead of their UTF-16 code units. */
 export function byBytes(a: string, b: string): number {
   return compareBytes(new TextEncoder().encode(a), new TextEncoder().encode(b));
 }

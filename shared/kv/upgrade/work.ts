@@ -1,10 +1,10 @@
 /**
- * A short request may take long to apply, and only the rows can tell. So everything that requests do with rows is
- * counted, whatever their kind, and one that needs more than its command has for it is deferred before it changes
- * anything. The learner that had gathered it then sent it again, in a command for costly requests.
+ * The work budget of an old command. A short request can be slow to apply, and only the rows show that. So every row
+ * access is counted, and a request that exceeds its budget is deferred (refused) before it changes anything. The
+ * proposing learner then sent it again, in a command marked as costly.
  *
- * The unit is a small row that is read in order, about a microsecond. The numbers decide results, so they belong to the
- * version of commands.
+ * One unit is a sequential read of a small row, about a microsecond. These costs determine the effect of a command, so
+ * they must not change.
  */
 import type { WritableRows } from '../../machine/state-machine.ts';
 import type { Budget, Request } from '../../wire/gen-store/synod/store/upgrade/v1/command.ts';
@@ -14,18 +14,23 @@ import { KIND } from './rows.ts';
 
 const LOOKUP = 10;
 const WRITE = 5;
-/** A key that is deleted changes so many rows. */
+/** The cost of deleting one key, which changes four rows. */
 const DELETION = 4 * WRITE;
-/** Bytes that are read for one unit. Users and roles are decoded and sorted, too. */
+/**
+ * The bytes that can be read for one unit. Rows of users and roles cost more, because they are also decoded and sorted.
+ */
 const BYTES = 256;
 const RIGHTS_BYTES = 16;
-/** A value in an answer is copied, which takes as long as so many more reads. */
+/** The cost of copying a value into a response, as a multiple of the cost of reading it. */
 const COPIES = 1;
-/** What a request brings along for itself and for each operation: enough for single keys with small values. */
+/**
+ * The units that a request adds to the budget, once for itself and once for each operation. This covers single keys
+ * with small values.
+ */
 const ALLOWANCE = 40;
 /**
- * What a renewal brings along: a lease may end if it is deferred, so this covers the rights of a user with some 2 KB of
- * permissions, too.
+ * The units that a lease renewal adds to the budget. Deferring one could let the lease expire, so this also covers
+ * checking about 2 KB of permissions.
  */
 const RENEWAL_ALLOWANCE = 240;
 
@@ -34,21 +39,24 @@ function allowanceOf({ request }: Request): number {
   return ALLOWANCE * (1 + (request?.$case === 'txn' ? countOps(request.value) : 1));
 }
 
-/** The work of one caller. */
+/** The work budget of one caller within a command. */
 interface Account {
-  /** What its requests have not used of the spare work. */
+  /** The part of the command's `spare` budget that this caller has not used yet. */
   spare: number;
   /**
-   * What its latest request has left; less than nothing after a large row, whose size is known only once it is read.
+   * The units left for the caller's current request. It can be negative after a large row, whose size is known only
+   * once it has been read.
    */
   left: number;
 }
 
-/** The work of one command. */
+/** Counts the work of one command, and defers requests that exceed their budget. */
 export class Work {
-  /** The rows of the command. Reading throws a Refusal if that puts the request off. */
+  /**
+   * The store's rows, wrapped so that accesses are counted. A read throws a Refusal if it exceeds the request's budget.
+   */
   readonly rows: WritableRows;
-  /** What all requests have read so far, with or without a budget. */
+  /** The total units that all requests have spent on reads, even if there is no budget. */
   read = 0;
   readonly #budget: Budget | undefined;
   readonly #accounts = new Map<number, Account>();
@@ -61,7 +69,10 @@ export class Work {
     this.rows = this.#counted(rows);
   }
 
-  /** Whether the request at this place of the command may begin. If so, what follows is its work. */
+  /**
+   * Starts charging work to the request at index `at` of the command. Returns false if it must be deferred because its
+   * caller is over budget.
+   */
   begin(request: Request, at: number): boolean {
     if (this.#budget === undefined) return true;
     const { spare, callers, costly } = this.#budget;
@@ -69,18 +80,21 @@ export class Work {
     const account = this.#accounts.get(caller) ?? { spare, left: spare };
     this.#accounts.set(caller, account);
     this.#account = account;
-    // What a request brings along pays for debts, but is not saved up for a costly one.
+    // A request's allowance pays off its caller's debt, but unused allowance is not carried over to later requests.
     account.spare = Math.min(account.spare, Math.max(0, account.left));
     account.left = Math.min(account.left, account.spare) + (costly ? 0 : allowanceOf(request));
     this.#mayPutOff = !costly || at > 0;
     return account.left >= 0;
   }
 
-  /** Throws a Refusal if too little is left for what the request will do after its first change. */
+  /**
+   * Throws a Refusal if the budget does not cover the work that the request will do after its first change, when it
+   * cannot be deferred any more.
+   */
   expect(bytes: number, deleted: number, ownRows: number): void {
     const reading = Math.floor(bytes / BYTES);
     this.#require(reading * (1 + COPIES) + deleted * DELETION + ownRows);
-    // The rest is counted when it is done.
+    // Charge only the copying now. The reads and writes are charged when they happen.
     this.#account.left -= reading * COPIES;
   }
 
@@ -89,7 +103,7 @@ export class Work {
     this.#require(Math.floor(bytes / BYTES));
   }
 
-  /** The request changes something, so it goes on to its end. */
+  /** Marks the current request as committed, so that it is not deferred even if it exceeds its budget. */
   commit(): void {
     this.#mayPutOff = false;
   }

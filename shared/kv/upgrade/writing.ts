@@ -1,6 +1,6 @@
 /**
- * The changes of one revision. They count only once `end` is called; whoever finds a reason to refuse must do so before
- * the first change.
+ * Writes the changes of one revision to an old store. They become visible when `end` is called. There is no rollback,
+ * so the caller must finish all validation before the first change.
  */
 import type { WritableRows } from '../../machine/state-machine.ts';
 import type { Bounds } from '../bounds.ts';
@@ -20,7 +20,7 @@ const NOTHING = new Uint8Array(0);
 export class Writing {
   readonly rows: WritableRows;
   readonly head: Head;
-  /** Of the command. */
+  /** The version of the command that is being applied. */
   readonly version: number;
   #changes = 0;
 
@@ -30,12 +30,12 @@ export class Writing {
     this.version = version;
   }
 
-  /** Of the store, these changes included. */
+  /** The store's revision, including the changes written so far. */
   get revision(): number {
     return this.head.revision + (this.#changes > 0 ? 1 : 0);
   }
 
-  /** What can be read now, these changes included. */
+  /** The state for reads that must see the changes written so far. */
   get now(): Readable {
     const { compacted, swept, deletedAt, marks } = this.head;
     return { revision: this.revision, compacted, swept, deletedAt, marks };
@@ -69,7 +69,7 @@ export class Writing {
     yield* this.#deleteAll(found);
   }
 
-  /** Deletes those of the keys that are there. */
+  /** Deletes the given keys, skipping those that do not exist. */
   *delete(keys: readonly Uint8Array[]): Steps<void> {
     const found: Found[] = [];
     for (const key of keys) {
@@ -81,8 +81,8 @@ export class Writing {
   }
 
   /**
-   * Deletes any number of keys by a mark (`marks.ts`): all that are within the range, or those of them that hang on
-   * the lease. `extent`: of these keys.
+   * Deletes any number of keys with a mark (`marks.ts`): all keys in `range`, or only those attached to `lease`.
+   * `extent` must describe exactly these keys.
    */
   mark(extent: Extent, range: Bounds, lease = 0n): void {
     const { count } = extent;
@@ -99,7 +99,7 @@ export class Writing {
     this.#delete(found, { revision: mark.revision, sub: mark.sub + mark.settled++ });
   }
 
-  /** Ends the revision. Without a change, there was none. */
+  /** Increments the store's revision, unless nothing was changed. */
   end(): void {
     this.head.revision = this.revision;
     this.#changes = 0;
@@ -132,14 +132,14 @@ export class Writing {
     this.head.bytes += key.length + value.length;
   }
 
-  /** The first place of so many events. */
+  /** Reserves places for `events` events, and returns the first one. */
   #next(events = 1): Place {
     const sub = this.#changes;
     this.#changes += events;
     return { revision: this.head.revision + 1, sub };
   }
 
-  /** If a mark has deleted the key, that is written first. */
+  /** Returns the key's newest state. If an unsettled mark covers the key, its deletion rows are written first. */
   #newest(key: Uint8Array): Newest | undefined {
     const state = newestOf(this.rows, this.head, key);
     const mark = state === undefined ? undefined : markOver(this.head.marks, key, state);
