@@ -3,12 +3,12 @@
  *
  *   generation 0   head                   the revision, compaction and the clock of leases
  *                  member  id             a learner that serves the store
- *                  alarm   member, kind   an alarm that is on
+ *                  alarm   member, kind   an active alarm
  *                  leader                 the member that `MoveLeader` has named
- *                  install                how far the last install has come
+ *                  install                the progress of the last install
  *   generation n   event   revision, sub  one change of one key, with its value
  *                  leases  page           the deadlines of up to 64 leases
- *                  login                  whether login is on, and the revision of users and roles
+ *                  login                  whether authentication is on, and the auth revision
  *                  user    name
  *                  role    name
  *
@@ -22,8 +22,8 @@ export interface StoreRows {
   /** Reads a row. With `isLent`, the value is not copied, and is valid only until the next read. */
   get(key: Uint8Array, isLent?: boolean): Uint8Array | undefined;
   /**
-   * Iterates over the rows with from ≤ key < below. Do not rely on it to reflect this command's `set` and `delete`
-   * calls. The caller must not yield to other work during the loop.
+   * Iterates over the rows with from ≤ key < below. This command's `set` and `delete` calls are not visible
+   * yet. The caller must not yield to other work during the loop.
    */
   range(from: Uint8Array, below: Uint8Array): Iterable<Row>;
   /** Adds a new row with the value `header` + `value`. It may reach the disk before its command has ended. */

@@ -1,28 +1,28 @@
 /**
- * The rows of a store. They are part of its log's fingerprint, so their format never changes for the commands that a
+ * The rows of an old store. They are part of its log's fingerprint, so their format never changes for the commands that a
  * log may hold.
  *
  *   head                    → revision, compaction, clock of the leases, sizes
- *   event     revision, sub → what happened to a key, with its value
- *   key       key           → its newest event; up to version 8 also if that deleted it
- *   lease     id            → seconds to live, deadline on the clock, how many keys it has at most
- *   due       deadline, id  → the lease may be over then; if it was renewed, it has a later deadline
- *   attached  id, key       → the key ends with the lease
- *   alarm     member, kind  → it is on
- *   rights                  → whether there are users, their revision, the key that signs tokens
+ *   event     revision, sub → one change of a key, with its value
+ *   key       key           → the key's newest state; up to version 8 even if that is a deletion
+ *   lease     id            → TTL, deadline on the lease clock, upper bound on its number of keys
+ *   due       deadline, id  → check the lease at this time; it expires then unless it was renewed
+ *   attached  id, key       → the key is attached to the lease
+ *   alarm     member, kind  → the alarm is active
+ *   rights                  → whether authentication is on, the auth revision, the key that signs tokens
  *   user      name          → password, roles
  *   role      name          → permissions
- *   member    id            → a learner that serves the store, and where
- *   gone      key           → the newest event in its `key` row deleted it
+ *   member    id            → a learner that serves the store, with its URLs
+ *   gone      key           → the key's `key` row is a deletion
  *   usage                   → how many leases there are, and the size of users and roles (since version 2)
  *
  * Since version 9:
  *
  *   mark      revision, sub → a large deletion (`marks.ts`)
- *   deleted   key           → its newest event, which deleted it; so reads of the present need not pass over it
- *   trie      node, chunk   → a part of one of the other rows, whose key is too long for a disk (`trie.ts`)
+ *   deleted   key           → a deleted key's state, kept here so that current reads need not skip it
+ *   trie      node, chunk   → a part of one of the other rows, whose key exceeds `KEY_BYTES_MAX` (`trie.ts`)
  *   renewals  number        → later deadlines of leases (`renewals.ts`)
- *   install                 → how far the last install has come (`install.ts`); `banks.ts` says where its rows are
+ *   install                 → the progress of the last install (`install.ts`); `banks.ts` says where its rows are
  */
 import { numberAt, putNumber, putUint32, uint32At } from '../../base/bytes.ts';
 import { ByteReader, ByteWriter } from '../../machine/bytes.ts';

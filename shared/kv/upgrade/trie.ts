@@ -1,6 +1,6 @@
 /**
- * Rows with keys of any length, on top of rows whose keys end at `KEY_BYTES_MAX`. A longer key is cut into chunks, and
- * stored as a path through a trie, so that keys stay in order however much they have in common:
+ * Rows with keys of any length, on top of rows whose keys are limited to `KEY_BYTES_MAX`. A longer key is cut into
+ * chunks, and stored as a path through a trie, so that keys stay in order however long their common prefix is:
  *
  *   trie, node, last chunk      → the value
  *   trie, node, other chunk, 0  → how many rows the next node has
