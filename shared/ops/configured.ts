@@ -1,4 +1,7 @@
-/** Which members there should be, as those that answer are configured: one that has no address here is part of the answer, too. */
+/**
+ * Completes a list of polled members from what the reachable ones are configured with, so that a member without a known
+ * address is still reported.
+ */
 import { findList } from './diagnosis/zones.ts';
 import { ROLES } from './endpoints.ts';
 import type { Endpoints, RoleName } from './endpoints.ts';
@@ -6,14 +9,17 @@ import { ON_WIRE, isHeard } from './member.ts';
 import { laterOf } from './later.ts';
 import type { Member } from './member.ts';
 
-/** A member as the others are configured with it. */
+/** A member as it appears in other members' settings. */
 interface Known {
   readonly address: string;
-  /** One that hears it now. */
+  /** The name of a member that currently receives messages from it, if any. */
   readonly heardBy: string | undefined;
 }
 
-/** Whoever is configured with all members of a role. Links of others are those that came to them by themselves. */
+/**
+ * For each role, the roles whose settings list all of its members. Other roles know only the members that have
+ * connected to them.
+ */
 const TELLERS: Readonly<Record<RoleName, readonly RoleName[]>> = {
   acceptor: ['acceptor', 'proposer', 'learner'],
   proposer: ['proposer'],
@@ -21,8 +27,8 @@ const TELLERS: Readonly<Record<RoleName, readonly RoleName[]>> = {
 };
 
 /**
- * Adds the members of the roles that were asked for which no address led to, and leaves out ports that were only guessed and belong to
- * none. Those that do not answer get the ids under which the others know them.
+ * Adds the configured members of the requested roles that no endpoint led to, and drops guessed ports that belong to no
+ * member. Unreachable members get the ids by which the others know them.
  */
 export function withConfigured(
   members: readonly Member[],
@@ -33,7 +39,8 @@ export function withConfigured(
     if (!endpoints.roles.includes(role)) return ofRole;
     const known = knownOf(role, members);
     const later = role === 'acceptor' ? laterOf(members) : undefined;
-    // A list of addresses may just leave a member out. DNS and local ports show all, and those of a later configuration are all asked.
+    // An explicit list of addresses may simply omit a member. DNS, local ports and a later configuration cover all
+    // members, so there an absent one is really missing.
     const isSearched =
       later !== undefined ||
       endpoints.portBase !== undefined ||
@@ -41,14 +48,14 @@ export function withConfigured(
     const seen = { source: endpoints.source, isTold: isSearched || hasHearer(members) };
     const stray = role === 'acceptor' && members.some(namesAcceptors) ? ({ standby: 'unlisted' } as const) : {};
     if (known === undefined && later === undefined) return ofRole;
-    // Endpoints that were written before a host was removed still name its members.
+    // A list of endpoints that predates a host's removal still names that host's members.
     const hasRemoved = role !== 'acceptor' && findList(members)?.removed.some((each) => each.role === role) === true;
     const isExpected = ({ place, said }: Member): boolean =>
       !hasRemoved ||
       typeof said !== 'string' ||
       [...(known?.values() ?? [])].some(({ address }) => address === place.address);
     if (later === undefined) return matched(role, ofRole.filter(isExpected), known ?? new Map(), seen, stray);
-    // R17: the settings, and members that are behind, may name acceptors that were removed.
+    // R17: use the latest configuration, because settings and lagging members may still name removed acceptors.
     const present = later.members.map(
       ({ acceptor, address }) => [acceptor, known?.get(acceptor) ?? { address, heardBy: undefined }] as const,
     );
@@ -56,13 +63,16 @@ export function withConfigured(
   });
 }
 
-/** The acceptors of which nothing is known: they were not asked, and nobody answers that would hear them. */
+/**
+ * Returns the acceptors whose state is unknown: they were not polled, and no proposer or learner responded that could
+ * report on them.
+ */
 export function unknownAcceptors(members: readonly Member[]): number[] {
   if (hasHearer(members)) return [];
   return members.flatMap(({ id, place, absent }) => (place.role === 'acceptor' && absent === 'not asked' ? id : []));
 }
 
-/** Whether somebody hears a member of this role that is not among these. */
+/** Whether any member is receiving messages from a member of this role that is not in the list. */
 export function isAnotherHeard(role: RoleName, members: readonly Member[]): boolean {
   const ids = members.flatMap(({ id, place }) => (place.role === role ? id : []));
   return members.some(
@@ -76,14 +86,18 @@ function hasHearer(members: readonly Member[]): boolean {
   return members.some(({ said }) => typeof said !== 'string' && said.role !== 'acceptor');
 }
 
-/** An acceptor in another language may name none. */
+/** Whether a member reports any links to acceptors. An acceptor implemented in another language may report none. */
 function namesAcceptors({ said, standby }: Member): boolean {
   return (
     typeof said !== 'string' && standby === undefined && said.status.links.some(({ role }) => role === ON_WIRE.acceptor)
   );
 }
 
-/** `isTold`: a member that nobody hears is known to be away. `stray`: how an address is marked at which nobody answers, and no member is expected. */
+/**
+ * Matches the polled members of a role with the configured ones (`known`). If `isTold`, a configured member that nobody
+ * hears from counts as missing rather than as not asked. `stray` is the marker for an unresponsive address at which no
+ * member is expected.
+ */
 function matched(
   role: RoleName,
   members: readonly Member[],
@@ -95,7 +109,8 @@ function matched(
   const isDownAtHome = (id: number): boolean =>
     members.some(({ place, said }) => typeof said === 'string' && place.address === known.get(id)?.address);
   const isElsewhere = (id: number): boolean => known.get(id)?.heardBy !== undefined || isDownAtHome(id);
-  // A standby under a member's id does not stand for that member while others hear the member, or its own address does not answer.
+  // A standby with a member's id does not replace that member in the list while others still hear from the member, or
+  // its configured address was polled without a response.
   for (const { id, said, standby } of members)
     if (typeof said !== 'string' && (standby === undefined || (standby === 'lost' && !isElsewhere(id))))
       left.delete(id);
@@ -103,11 +118,12 @@ function matched(
     if (typeof member.said !== 'string') return [member];
     const { address, listening, lasting } = member.place;
     const named = [...left].find(([, each]) => each.address === address)?.[0];
-    // DNS gives a place its number. If that member has answered elsewhere, the address is an old one.
+    // With DNS, the name determines the id. If that member has responded at another address, this one is stale.
     if (named === undefined && lasting !== undefined && known.has(member.id) && !left.has(member.id)) return [];
     const free = listening && lasting === undefined ? [...left.keys()].find((id) => !isDownAtHome(id)) : undefined;
     const id = named ?? (left.has(member.id) && (lasting !== undefined || !isDownAtHome(member.id)) ? member.id : free);
-    // Nobody knows of a member there: `npm start` was told to run fewer.
+    // No member is configured at this address. A closed port was only a guess, for example because `npm start` runs
+    // fewer members.
     if (id === undefined) return listening ? [{ ...member, ...stray }] : [];
     left.delete(id);
     return [{ ...member, id }];
@@ -123,7 +139,7 @@ function matched(
   return [...found, ...absent].sort((a, b) => a.id - b.id);
 }
 
-/** The members of a role by id; undefined where nobody answers that knows them all. */
+/** Returns the configured members of a role by id, or undefined if no reachable member knows all of them. */
 function knownOf(role: RoleName, members: readonly Member[]): Map<number, Known> | undefined {
   const known = new Map<number, Known>();
   let isKnown = false;
@@ -135,7 +151,7 @@ function knownOf(role: RoleName, members: readonly Member[]): Map<number, Known>
     if (said.role === role) known.set(teller, { address: place.address, heardBy: undefined });
     for (const link of links) {
       const { id, address } = link;
-      // An acceptor is slow to notice that another one is gone.
+      // Ignore what acceptors report here, because they are slow to notice that another acceptor is gone.
       const heardBy = isHeard(said, link) && said.role !== 'acceptor' ? `${said.role} ${teller}` : undefined;
       known.set(id, { address, heardBy: known.get(id)?.heardBy ?? heardBy });
     }

@@ -1,4 +1,4 @@
-/** What all members say of themselves and of their logs, gathered at once; those that are down are part of the answer. */
+/** Polls the status and the logs of all members in parallel. Unreachable members are included in the result. */
 import { clientHeader } from '../client/client.ts';
 import { ClientError } from '../client/index.ts';
 import { messageOf, SynodError } from '../base/errors.ts';
@@ -22,20 +22,23 @@ import { onceEach } from './member.ts';
 export type { Member, Said } from './member.ts';
 
 export interface Wanted {
-  /** Only this log. Default: all, page by page, up to `logsMax`. */
+  /** Fetch only this log. By default, all logs are fetched page by page, up to `logsMax`. */
   readonly log?: string;
   readonly all: boolean;
   readonly logsMax: number;
-  /** Also up to `logsMax` logs of stores, if the list is cut off before them. It needs `all`. */
+  /** If the list is truncated, also fetch up to `logsMax` logs of stores. Requires `all`. */
   readonly stores?: boolean;
 }
 
-/** For questions that a command can do without. */
+/** The short timeout for optional requests, which a command can do without. */
 const BRIEF_MS = 2 * DEFAULT_TIMING.tickMs;
-/** What a member puts on one page, if it has so many. */
+/** The number of logs in a full page of a member's response. */
 const PAGE_LOGS = 1_000;
 
-/** Asks every member, and adds those that the others are configured with; never fails. `ask`: how one is asked. */
+/**
+ * Polls every endpoint, and adds the members that only the others' configurations name. Never rejects. `ask` polls one
+ * member.
+ */
 export async function gather(reach: Reach, wanted: Wanted, ask = askPlace): Promise<Member[]> {
   const { endpoints } = reach;
   const asked = await Promise.all(endpoints.places.map((place) => ask(place, wanted, reach)));
@@ -45,7 +48,7 @@ export async function gather(reach: Reach, wanted: Wanted, ask = askPlace): Prom
       !asked.some((each) => each.place.address === address || isMember(marked(each, later), acceptor)),
   );
   const brief = { ...reach, timeoutMs: Math.min(reach.timeoutMs, BRIEF_MS) };
-  // Endpoints that were written before a host was added do not name its members.
+  // A list of endpoints that predates a host's addition lacks that host's members, so poll those too.
   const added = (findList(asked)?.members ?? []).filter(
     ({ role, id, address, isPinned }) =>
       isPinned &&
@@ -61,10 +64,10 @@ export async function gather(reach: Reach, wanted: Wanted, ask = askPlace): Prom
     ),
   );
   const answered = found.filter(({ said }) => typeof said !== 'string');
-  // One process can have two addresses, such as a name and its IP address. The one in the configuration counts.
+  // One acceptor can have two addresses, such as a name and an IP address. Keep the address from the configuration.
   const disks = new Set(answered.flatMap((member) => diskOf(member) ?? []));
   const all = [...asked.filter((member) => !disks.has(diskOf(member) ?? '')), ...answered];
-  // Those that were asked later may know a newer one, and `withConfigured` goes by that.
+  // The second round of responses may name a newer configuration, and `withConfigured` will use that one.
   const believed = laterOf(all) ?? later;
   return withConfigured(
     all.map((member) => marked(member, believed)),
@@ -73,8 +76,8 @@ export async function gather(reach: Reach, wanted: Wanted, ask = askPlace): Prom
 }
 
 /**
- * The same, with the acceptors as they are after changes (R17): under their own ids, with those that were added, and without those that
- * were removed and are gone. `standbys`: also with those that run and are no members.
+ * R17: returns `reach` with the acceptors of the current configuration, under their own ids: added ones are included,
+ * and removed ones dropped. With `standbys`, running acceptors that are not members are included too.
  */
 export async function withPresentAcceptors<R extends Reach>(reach: R, { standbys }: { standbys: boolean }): Promise<R> {
   const { places, source, notFound, portBase } = reach.endpoints;
@@ -94,8 +97,9 @@ export async function withPresentAcceptors<R extends Reach>(reach: R, { standbys
 }
 
 /**
- * `reach` with one address for each process of these roles that answers, and with the ids that they tell in place of their positions. An
- * unreachable address stays, with the id that the others have for it, or else a guess.
+ * Returns `reach` with one address per responding process of these roles, and with the ids that they report instead of
+ * their positions in the list. An unreachable address is kept, with the id that other members have for it, or else a
+ * guess.
  */
 export async function withOwnIds<R extends Reach>(reach: R, roles: readonly Place['role'][]): Promise<R> {
   const { places, source, notFound, portBase } = reach.endpoints;
@@ -123,7 +127,7 @@ function isMember({ place, id, said, standby }: Member, acceptor: number): boole
   return place.role === 'acceptor' && id === acceptor && typeof said !== 'string' && standby === undefined;
 }
 
-/** What one member says, or why it says nothing; never fails. */
+/** Polls one member. Never rejects: a failure is returned as the member's error message. */
 export async function askPlace(place: Place, wanted: Wanted, reach: Reach): Promise<Member> {
   const { role, id, address, listening } = place;
   if (!listening) return { place, id, said: 'down: nothing listens there' };
@@ -159,7 +163,7 @@ async function askMember(connection: Connection, place: Place, wanted: Wanted, t
   switch (place.role) {
     case 'acceptor': {
       const status = await connection.unary(AcceptorServiceService.status, { header }, call);
-      // Until it may speak, it says why, and nothing about logs.
+      // An acceptor that may not vote yet reports only the reason, and no logs.
       const logs = status.speaks
         ? await listLogs(wanted, (after) => connection.unary(AcceptorServiceService.logs, page(after), call))
         : [];
@@ -194,14 +198,15 @@ async function pages<L extends { readonly log: string }>(wanted: Wanted, ask: As
   const found: L[] = [];
   for (let after = from; found.length < wanted.logsMax;) {
     const { logs, more } = await ask(after).catch((error: unknown) => {
-      // A member in another language may tell its status and nothing more.
+      // A member implemented in another language may support Status but not Logs.
       if (isUnimplemented(error)) return { logs: [], more: false };
       throw error;
     });
     if (logs.length > PAGE_LOGS || logs.some(({ log }) => log.length > LIMITS.logNameBytesMax))
       throw new SynodError('INTERNAL', 'its list of logs is not one that a member makes');
     found.push(...logs);
-    // Only a full page has another one after it. Anybody may listen at a guessed address, and would be asked once for each log.
+    // Continue only after a full page. Otherwise an arbitrary program at a guessed address could force one request per
+    // log.
     const last = logs[PAGE_LOGS - 1];
     if (!more || last === undefined) break;
     after = last.log;

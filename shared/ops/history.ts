@@ -1,4 +1,4 @@
-/** A proposer's record of a proposal, as plain data. */
+/** Converts a proposer's record of a proposal to plain data. */
 import type { Outcome } from '../base/errors.ts';
 import { ballotText } from './log-rows.ts';
 import { PROPOSAL_ENDS } from '../wire/codec/history.ts';
@@ -10,7 +10,7 @@ import { codeOf } from '../wire/status.ts';
 /** How a proposal ended at one proposer. */
 export interface Sending {
   readonly proposer: number;
-  /** The proposer that gave it to that one; null: a client asked there. */
+  /** The proposer that forwarded the proposal to this one, or null if it came from a client. */
   readonly forwardedBy: number | null;
   readonly end: ProposalEnd;
   readonly slot: number | null;
@@ -20,12 +20,12 @@ export interface Sending {
   readonly rounds: number;
   readonly retry: boolean;
   readonly ms: number;
-  /** Milliseconds since 1970 by that proposer's clock. */
+  /** Unix time in milliseconds, by this proposer's clock. */
   readonly at: number;
   readonly code: string | null;
   readonly message: string | null;
   readonly outcome: Outcome | null;
-  /** A decree: another value was chosen. */
+  /** For a single decree: true if a different value was chosen. */
   readonly othersValue: boolean;
 }
 
@@ -48,7 +48,7 @@ export function sendingOf(proposer: number, record: ProposalRecord): Sending {
   };
 }
 
-/** Code, text and outcome of what was refused, or timed out. */
+/** Returns the error code, message and outcome of a proposal that was refused or timed out, and nulls otherwise. */
 export function refusalOf({
   code,
   message,

@@ -1,4 +1,4 @@
-/** Creates a cluster of acceptors that wait with empty disks, or adopts one that exists (R5). */
+/** R5: creates a cluster from acceptors that are waiting with empty disks, or adopts an existing one. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { SynodError } from '../base/errors.ts';
 import { DEFAULT_TIMING } from '../base/timing.ts';
@@ -16,24 +16,24 @@ import { writeDisks } from '../wire/codec/introduction.ts';
 import { AcceptorServiceService } from '../wire/gen/synod/v1/acceptor_service.ts';
 
 export interface InitOptions {
-  /** The first acceptors, as in the setting `acceptors`: addresses by id. */
+  /** The addresses of the initial acceptors by id, as in the setting `acceptors`. */
   readonly acceptors: ReadonlyMap<number, string>;
-  /** The files of an operator, or without TLS the cluster's secret. */
+  /** An operator's TLS files or, without TLS, the cluster's secret. */
   readonly credentials?: { readonly tls?: TlsFiles | undefined; readonly secret?: string | undefined };
-  /** Makes the record durable. */
+  /** Writes the progress record durably. */
   readonly save: InitPorts['save'];
-  /** Ends the wait, with CANCELLED. */
+  /** Aborts the wait, which then rejects with CANCELLED. */
   readonly signal?: AbortSignal | undefined;
-  /** Lines for a person: what is waited for, if that takes long. */
+  /** Receives progress lines that say what init is waiting for, if the wait is long. */
   readonly say?: (line: string) => void;
 }
 
-/** A shorter wait is no news. */
+/** Waits shorter than this are not reported. */
 const QUIET_MS = 2 * DEFAULT_TIMING.tickMs;
 
 /**
- * Resolves when the record is finished, at once if it was. It waits for the acceptors as long as it takes, and may be cut off at any
- * moment and called again with the record that was saved last.
+ * Runs init until the record is finished, waiting for the acceptors as long as it takes. It is safe to interrupt at any
+ * point and to call again with the last saved record.
  */
 export async function initialise(begun: InitRecord, options: InitOptions): Promise<void> {
   const { acceptors, save, signal, say } = options;
@@ -58,7 +58,10 @@ export async function initialise(begun: InitRecord, options: InitOptions): Promi
   }
 }
 
-/** Over a connection of its own: an old one may be waiting to try again at an acceptor that has come up. */
+/**
+ * Calls one acceptor over a new connection, because an old connection could still be in its reconnect backoff when the
+ * acceptor comes up.
+ */
 async function call(
   cluster: string,
   id: number,

@@ -1,4 +1,4 @@
-/** What the members' statuses say of a later configuration than the first (R17), and which acceptors have no place in it. */
+/** R17: finds the latest configuration in the members' statuses, and marks the acceptors that are not part of it. */
 import { SynodError } from '../base/errors.ts';
 import type { Configuration } from '../membership/configuration.ts';
 import { standbyKind } from '../membership/refusals.ts';
@@ -6,7 +6,10 @@ import { readConfiguration } from '../wire/codec/configuration.ts';
 import { Role } from '../wire/gen/synod/v1/common.ts';
 import type { Member, Said } from './member.ts';
 
-/** The newest that a member names which is believed; undefined while that is the first. */
+/**
+ * Returns the newest configuration that a trusted member reports, or undefined while the cluster is in its first
+ * configuration.
+ */
 export function laterOf(members: readonly Member[]): Configuration | undefined {
   const answers = members.flatMap(({ place, said }) =>
     typeof said === 'string' ? [] : { place, said, later: namedBy(said) },
@@ -23,14 +26,15 @@ export function numberOf({ status }: Said): number {
   return status.process?.configuration?.number ?? 1;
 }
 
-/** The member, marked if it is a standby. */
+/** Returns the member with `standby` set if it is an acceptor that is not part of the configuration. */
 export function marked(member: Member, later: Configuration | undefined): Member {
   const { said, id } = member;
   if (typeof said === 'string' || said.role !== 'acceptor') return member;
   const disk = diskOf(said);
   const known = later?.members.find(({ acceptor }) => acceptor === id);
   const byDisk = known === undefined ? 'unlisted' : known.disk === disk ? undefined : 'lost';
-  // Only a pinned address says where a member is. The acceptor itself cannot tell, and would advise to replace a disk that is not lost.
+  // The member has moved to a pinned address, and this is a leftover process at another one. That process cannot know
+  // this, and would advise replacing a disk that is not lost.
   if (byDisk === 'lost' && known?.isPinned === true && known.address !== member.place.address) {
     const silentBecause = `it is no member: acceptor ${id} has moved to ${known.address}`;
     return {
@@ -43,7 +47,10 @@ export function marked(member: Member, later: Configuration | undefined): Member
   return standby === undefined ? member : { ...member, standby };
 }
 
-/** The standbys that say so themselves, unless another process takes part under the same id: then nothing is to be done for them. */
+/**
+ * Returns the acceptors that themselves report being standbys. One is left out if another process is already the member
+ * with its id, since it then needs no action.
+ */
 export function waitingStandbys(members: readonly Member[]): Member[] {
   const isTaken = (id: number): boolean =>
     members.some(
@@ -69,7 +76,7 @@ function namedBy({ status }: Said): Configuration | undefined {
   return unlessMalformed(() => wire && readConfiguration(wire));
 }
 
-/** What `read` returns; undefined if it refuses what a member has sent. */
+/** Returns the result of `read`, or undefined if it throws a SynodError because a member sent malformed data. */
 export function unlessMalformed<T>(read: () => T): T | undefined {
   try {
     return read();
@@ -79,21 +86,27 @@ export function unlessMalformed<T>(read: () => T): T | undefined {
   }
 }
 
-/** One who tells of the configuration. Any process of the machine can listen on a free port of a local cluster. */
+/**
+ * A source of reports about the configuration. Not all are trusted, because any process on the machine can listen on a
+ * free port of a local cluster.
+ */
 export interface Teller {
   readonly address: string;
-  /** Nobody named the address: something was found to listen there. */
+  /** True if the user did not give this address, and it was found by probing ports. */
   readonly isGuessed: boolean;
-  /** The addresses that it gives for acceptors. */
+  /** The acceptor addresses that this source reports. */
   readonly names: readonly string[];
 }
 
-/** The answers from addresses that were not guessed, and from those that a believed answer names. All, if all were guessed. */
+/**
+ * Returns the trusted responses: those from addresses that the user gave, and from addresses that a trusted response
+ * names. If all addresses were guessed, all responses are trusted.
+ */
 export function believed<T>(answers: readonly T[], tellerOf: (answer: T) => Teller): T[] {
   const tellers = answers.map(tellerOf);
   const known = new Set(tellers.filter(({ isGuessed }) => !isGuessed));
   if (known.size === 0) return [...answers];
-  // The loop also visits what it adds.
+  // Iterating over a Set also visits entries added during the loop, so this computes the transitive closure.
   for (const { names } of known) for (const each of tellers) if (names.includes(each.address)) known.add(each);
   return answers.filter((_, at) => known.has(tellers[at] as Teller));
 }

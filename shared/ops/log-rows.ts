@@ -1,4 +1,4 @@
-/** One log as all roles together see it. */
+/** Combines what all members report about each log into one row per log. */
 import { formatBallot } from '../paxos/ballot.ts';
 import { readBallot } from '../wire/codec/fields.ts';
 import { unlessMalformed } from './later.ts';
@@ -14,17 +14,20 @@ export interface LogRow {
   readonly ballot: string | null;
   /** One above the highest slot that any acceptor voted in. */
   readonly end: number;
-  /** Null unless a proposer knows the log, or an acceptor that takes part answers. */
+  /**
+   * The highest reported watermark: all slots below it are chosen. Null unless a proposer knows the log or a voting
+   * acceptor responded.
+   */
   readonly watermark: number | null;
-  /** All slots below are applied, by learner. */
+  /** The number of applied slots, by learner id. */
   readonly applied: Readonly<Record<string, number>>;
-  /** Null unless an acceptor that takes part answers. */
+  /** The highest slot below which an acceptor has trimmed its votes. Null unless a voting acceptor responded. */
   readonly floor: number | null;
   readonly inFlight: number;
   readonly queued: number;
-  /** At a learner or a proposer. */
+  /** True if any learner or proposer has stopped the log. */
   readonly isStopped: boolean;
-  /** Where the log is stopped, what keeps votes from being trimmed, and what learners wait for. */
+  /** Notes on where the log is stopped, what keeps votes from being trimmed, and what learners are waiting for. */
   readonly notes: readonly string[];
 }
 
@@ -36,7 +39,7 @@ interface Seen {
   readonly learners: { readonly id: number; readonly log: LogOf<'learner'> }[];
 }
 
-/** One row a log, in the order of their names. */
+/** Returns one row per log, sorted by name. */
 export function logRows(members: readonly Member[]): LogRow[] {
   const seen = new Map<string, Seen>();
   const at = (log: string): Seen => seen.getOrInsert(log, { acceptors: [], proposers: [], learners: [] });
@@ -59,13 +62,13 @@ export function logRows(members: readonly Member[]): LogRow[] {
   }));
 }
 
-/** The slots below are known to be chosen. */
+/** Returns the number of slots that are known to be chosen. */
 export function chosenOf({ watermark, applied }: LogRow): number {
   return Math.max(watermark ?? 0, ...Object.values(applied));
 }
 
 function rowOf(log: string, { acceptors, proposers, learners }: Seen, answering: readonly number[]): LogRow {
-  // One that is cut off may not know yet that another has taken over.
+  // Take the highest ballot, because a partitioned leader may not know yet that another has taken over.
   const [leads] = proposers
     .filter((each) => each.log.leading === Leading.LEADING_LEADS)
     .sort((a, b) => (b.log.ballot?.round ?? 0) - (a.log.ballot?.round ?? 0));
@@ -104,13 +107,16 @@ function rowOf(log: string, { acceptors, proposers, learners }: Seen, answering:
   };
 }
 
-/** A learner that answers and does not name the log has nothing of it. But a log that none of them names may have been ended. */
+/**
+ * A responding learner that does not list the log counts as having applied 0 slots. If no learner lists it, the result
+ * is empty, because the log may have been ended.
+ */
 function appliedBy(learners: Seen['learners'], answering: readonly number[]): LogRow['applied'] {
   const applied = (id: number): number => learners.find((each) => each.id === id)?.log.applied ?? 0;
   return learners.length === 0 ? {} : Object.fromEntries(answering.map((id) => [String(id), applied(id)]));
 }
 
-/** Where it is stopped, and why: members of a role that stopped it for one reason are named together. */
+/** Describes where a log is stopped and why. Members of a role that give the same reason share one line. */
 function stops(
   role: 'learner' | 'proposer',
   members: readonly { readonly id: number; readonly log: { readonly stopped: string } }[],
@@ -133,7 +139,9 @@ function stateText(state: number | undefined): LogRow['state'] {
   }
 }
 
-/** A malformed ballot is shown as such, and spoils no other row. */
+/**
+ * Formats a ballot. A malformed one becomes `malformed` instead of throwing, so that the other rows are still shown.
+ */
 export function ballotText(ballot: Ballot | undefined): string | null {
   if (ballot === undefined) return null;
   return unlessMalformed(() => formatBallot(readBallot(ballot, 'ballot'))) ?? 'malformed';

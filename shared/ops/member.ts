@@ -1,4 +1,4 @@
-/** A member of the cluster as a command sees it, and whom it hears. */
+/** The result of polling one member, and helpers that tell from it which other members it receives messages from. */
 import { DEFAULT_TIMING } from '../base/timing.ts';
 import type { AcceptorLog } from '../wire/gen/synod/v1/acceptor.ts';
 import type { AcceptorServiceStatusResponse } from '../wire/gen/synod/v1/acceptor_service.ts';
@@ -24,22 +24,25 @@ export type SaidBy<R extends RoleName> = Extract<Said, { role: R }>;
 
 export interface Member {
   readonly place: Place;
-  /** Its number, as it says itself where it answers. */
+  /** The member's id. If it responded, this is the id that it reported. */
   readonly id: number;
-  /** What it says, or why it says nothing. */
+  /** The member's status and logs, or the error message if it did not respond. */
   readonly said: Said | string;
   /**
-   * Others are configured with it, and it has no address that could be asked: `missing` where none of them hears it either,
-   * `not asked` where one does, or none could.
+   * Set if other members are configured with this one, but it has no address to poll. `missing`: none of them hears
+   * from it either. `not asked`: one of them does, or none is in a position to tell.
    */
   readonly absent?: 'missing' | 'not asked';
-  /** An acceptor that is no member (R17): `lost` runs under a member's id on another disk, `unlisted` is new or was removed. */
+  /**
+   * R17: set for an acceptor that is not a member. `lost`: it has a member's id but a different disk. `unlisted`: it is
+   * new, or was removed.
+   */
   readonly standby?: 'lost' | 'unlisted';
-  /** What answers there is no member of this role. */
+  /** True if the process at this address is not a member of this role. */
   readonly isOther?: boolean;
-  /** It answers, but not to this caller: the certificate or the secret is missing or wrong. */
+  /** True if the member rejected the caller, because the certificate or secret is missing or wrong. */
   readonly deniesCaller?: boolean;
-  /** The request to it is still under way, so it is neither up nor down. */
+  /** True while the request is still in flight, so that the member is not known to be up or down. */
   readonly isPending?: boolean;
 }
 
@@ -49,7 +52,7 @@ export const ON_WIRE: Readonly<Record<RoleName, Role>> = {
   learner: Role.ROLE_LEARNER,
 };
 
-/** A message is due on every link once in a tick. */
+/** A link counts as silent after this long without a message. Every link should carry one per tick. */
 export const UNHEARD_MS = 4 * DEFAULT_TIMING.tickMs;
 
 export function whoOf({ place: { role }, id }: Member): Who {
@@ -71,7 +74,7 @@ export function answering<R extends RoleName>(role: R, members: readonly Member[
   );
 }
 
-/** It does not answer, as opposed to not having been asked. */
+/** Whether the member failed to respond, as opposed to not having been polled. */
 export function isUnreachable({ said, absent }: Member): boolean {
   return typeof said === 'string' && absent !== 'not asked';
 }
@@ -80,17 +83,19 @@ export function isReady(said: Said): boolean {
   return (said.status.process?.notReady.length ?? 0) === 0 && (said.role !== 'acceptor' || said.status.speaks);
 }
 
-/** The checks of readiness that matter to a diagnosis: whether it gets answers from enough acceptors or learners, and whether its disk takes writes. */
+/**
+ * Whether a member fails one readiness check: responses from enough `acceptors` or `learners`, or a writable `disk`.
+ */
 export function failsCheck({ status }: Said, check: 'acceptors' | 'learners' | 'disk'): boolean {
   return status.process?.failedChecks.includes(check) ?? false;
 }
 
-/** Tells processes apart that have the same role and id. */
+/** Returns an identifier that distinguishes processes with the same role and id. */
 export function processOf(said: Said): string | undefined {
   return (said.role === 'acceptor' ? said.status.introduction?.disk : said.status.header?.incarnation)?.join();
 }
 
-/** Keeps the first answer of a process that answers at several addresses. */
+/** Removes duplicates of a process that responds at several addresses, keeping the first. */
 export function onceEach(members: readonly Member[]): Member[] {
   const seen = new Set<string>();
   return members.filter(({ place, id, said }) => {
@@ -105,18 +110,21 @@ export function linksTo(role: RoleName, { status }: Said): Link[] {
 }
 
 export function linkOf(said: Said, role: RoleName, id: number): Link | undefined {
-  // An acceptor may have two streams of one learner; the newer is the last.
+  // An acceptor may have two streams from one learner; the last one listed is the newer.
   return linksTo(role, said).findLast((link) => link.id === id);
 }
 
-/** Whether messages arrive on one of this member's links. A connection can stand while nothing gets through. */
+/**
+ * Whether messages arrive on one of this member's links. Being connected is not enough, since a connection can stay
+ * open while nothing gets through.
+ */
 export function isHeard(hearer: Said, link: Link): boolean {
-  // A setting can make messages between members of one role rarer.
+  // Allow for the link's own interval, because a setting can make messages within a role less frequent.
   const limitMs = Math.max(UNHEARD_MS, 3 * (link.intervalMs ?? 0));
   return link.connected && ((link.heardMsAgo ?? 0) < limitMs || !isDue(hearer, link));
 }
 
-/** The ids of the members of a role that this one hears. */
+/** Returns the ids of the members of a role from which this member receives messages. */
 export function heardBy(said: Said, role: RoleName): number[] {
   return linksTo(role, said).flatMap((link) => (isHeard(said, link) ? link.id : []));
 }
@@ -124,7 +132,7 @@ export function heardBy(said: Said, role: RoleName): number[] {
 function isDue(hearer: Said, { role }: Link): boolean {
   // Acceptors answer the heartbeats of proposers and learners, and send none to one another.
   if (role === Role.ROLE_ACCEPTOR) return hearer.role !== 'acceptor';
-  // Learners talk regularly only of logs of which they have applied something.
+  // A learner exchanges regular messages only about logs in which it has applied something.
   return hearer.role !== 'learner' || hearer.status.logs > hearer.status.unappliedLogs;
 }
 

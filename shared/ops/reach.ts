@@ -1,4 +1,4 @@
-/** Requests to single members, as an operator's tools make them. */
+/** Sends an operator's requests to individual members. */
 import { addAbortListener } from 'node:events';
 import { DEFAULT_TIMING } from '../base/timing.ts';
 import { errorReader, isOtherRole } from '../client/errors.ts';
@@ -13,18 +13,18 @@ import { ProposerServiceService } from '../wire/gen/synod/v1/proposer_service.ts
 import type { MoveLeaderResponse } from '../wire/gen/synod/v1/proposer_service.ts';
 import type { Endpoints, RoleName } from './endpoints.ts';
 
-/** How a cluster is reached. */
+/** What is needed to call a cluster's members: their addresses, a timeout, and TLS files. */
 export interface Reach {
   readonly endpoints: Endpoints;
-  /** For one request. */
+  /** The timeout of one request. */
   readonly timeoutMs: number;
-  /** Undefined: no TLS. */
+  /** Undefined if the cluster does not use TLS. */
   readonly tls?: TlsFiles | undefined;
 }
 
 /**
- * A connection to an address where a member of this role should be. Rejects with a ClientError, outcome none, where it does not stand
- * within so many milliseconds: packets to the address may be swallowed. A slow lookup of its name may take up to `lookUpMsMax`.
+ * Connects to a member of this role. Rejects with a ClientError, outcome none, if there is no connection within
+ * `msMax`, as when packets are silently dropped. A slow DNS lookup may take up to `lookUpMsMax`.
  */
 export async function openTo(
   { tls }: Pick<Reach, 'tls'>,
@@ -40,7 +40,10 @@ export async function openTo(
   throw new ClientError('UNAVAILABLE', why, 'none', { address, unreachable: true });
 }
 
-/** Whether the error shows that a process has ended. Only a closed port does; silence, or a failure of DNS or TLS, does not. */
+/**
+ * Whether the error proves that the process is not running. Only a refused connection does; a timeout, or a DNS or TLS
+ * failure, does not.
+ */
 export function isDown(error: unknown): boolean {
   return (
     error instanceof ClientError &&
@@ -49,7 +52,7 @@ export function isDown(error: unknown): boolean {
   );
 }
 
-/** One request to one address, where a member of this role should be. Rejects with a ClientError. */
+/** Sends one request to the member of this role at an address. Rejects with a ClientError. */
 export async function ask<Req, Res>(
   reach: Pick<Reach, 'tls'>,
   role: RoleName,
@@ -68,8 +71,8 @@ export async function ask<Req, Res>(
 }
 
 /**
- * One request to the first of a role that answers. Another is asked only where one did not get it or, if the request does the same when
- * it is made twice (`repeatable`), where one is silent.
+ * Sends a request to the first member of a role that responds. It tries the next member only if the request was
+ * certainly not delivered or, for an idempotent request (`repeatable`), if there was no response.
  */
 export async function askAny<Req, Res>(
   reach: Reach,
@@ -82,7 +85,7 @@ export async function askAny<Req, Res>(
   const addresses = reach.endpoints.reachable(role);
   let last: unknown;
   for (const address of addresses) {
-    // How long an address may take to accept a connection where another one can be asked instead.
+    // Use a short connect timeout while there are other addresses to try.
     const connectMs = address === addresses.at(-1) ? timeoutMs : Math.min(2 * DEFAULT_TIMING.tickMs, timeoutMs);
     try {
       return await ask(reach, role, address, method, request, timeoutMs, connectMs);
@@ -90,7 +93,7 @@ export async function askAny<Req, Res>(
       if (!(error instanceof ClientError)) throw error;
       const isUnsent = (error.code === 'UNAVAILABLE' || isOtherRole(error)) && error.outcome === 'none';
       if (!isUnsent && !(repeatable && error.silent)) throw error;
-      // That one may have had it counts for more than that another did not.
+      // Keep an error with an unknown outcome over later errors, since the request may have taken effect there.
       if (!(last instanceof ClientError) || last.outcome === 'none') last = error;
     }
   }
@@ -98,8 +101,8 @@ export async function askAny<Req, Res>(
 }
 
 /**
- * The answer, or undefined as soon as the signal is aborted. For questions that follow a change: Ctrl-C must not make its known outcome
- * unknown.
+ * Resolves with the result, or with undefined as soon as the signal aborts. Use it for queries that follow a change, so
+ * that Ctrl-C does not turn the change's known outcome into an unknown one.
  */
 export function untilInterrupted<T>(answer: Promise<T>, signal: AbortSignal): Promise<T | undefined> {
   return new Promise((resolve, reject) => {
@@ -112,12 +115,12 @@ export function untilInterrupted<T>(answer: Promise<T>, signal: AbortSignal): Pr
   });
 }
 
-/** Resolves once proposer `to` leads the log; 0: any but the one that leads it now. Rejects with a ClientError. */
+/** Moves a log's leadership to proposer `to`, or to any other proposer if `to` is 0. Rejects with a ClientError. */
 export function askToLead(reach: Reach, log: string, to: number): Promise<MoveLeaderResponse> {
   const request = { header: clientHeader(), log, to };
   const { moveLeader: method } = ProposerServiceService;
   return askAny(reach, 'proposer', method, request, { repeatable: to !== 0 }).catch((error: unknown) => {
-    // Only who leads can move a log, and whoever refused for that names it.
+    // Only the leader can hand over a log. Another proposer refuses and names the leader, so retry there.
     if (!(error instanceof ClientError) || error.leader === undefined || error.outcome !== 'none') throw error;
     return ask(reach, 'proposer', error.leader, method, request, reach.timeoutMs);
   });

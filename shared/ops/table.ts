@@ -7,7 +7,10 @@ const NO_LINES = Object.fromEntries(
     .map((place) => [place, '']),
 );
 
-/** A table without lines, wide enough for what is in it; no cell can break it. */
+/**
+ * Formats a borderless table with columns as wide as their content. Control characters in cells are escaped, so they
+ * cannot break the layout.
+ */
 export function table(head: readonly string[], rows: readonly (readonly string[])[]): string[] {
   const out = new Table({
     head: [...head],

@@ -1,24 +1,25 @@
-/** Text that somebody else chose, such as the name of a log, on a terminal. */
+/** Formats untrusted text, such as log names, safely for a terminal. Also formats times, sizes and counts. */
 
-/** What a terminal would not show but do, and what turns a line round. */
+/** Characters that a terminal would act on instead of showing, and those that reverse the text direction. */
 const CONTROL = /[\p{Cc}\p{Cf}\u2028\u2029]/gu;
 
 /**
- * A text on one line: as it is, or in quotes and with control characters written out, so that it can neither break a
- * table nor move a terminal's cursor. What would be taken for something else without quotes gets them, too.
+ * Formats text for one line. Text with control characters is quoted and escaped, so that it cannot break a table or
+ * move the cursor. Text that starts with `"` or `base64:` is quoted too, because it would otherwise be ambiguous.
  */
 export function showText(text: string): string {
   return text.search(CONTROL) >= 0 || text.startsWith('"') || text.startsWith('base64:') ? quoted(text) : text;
 }
 
-/** As `showText`. A name with a space at either end gets quotes, too: in a table it would look like another one. */
+/** Like `showText`, but also quotes a name with leading or trailing space, which would be invisible in a table. */
 export function showName(name: string): string {
   return name === name.trim() ? showText(name) : quoted(name);
 }
 
 /**
- * The name of a log in an argument. Only a name that `needsQuotes` is read from its quoted form. Any other text stands for itself. So only a
- * log whose own name is such a form needs care: without further quotes, it leads to the log inside them.
+ * Parses a log name given as an argument. It is unquoted only if it is exactly the quoted form of a name that
+ * `needsQuotes`; any other text is taken literally. So to address a log whose real name looks like such a form, quote
+ * it once more.
  */
 export function readName(shown: string): string {
   try {
@@ -29,12 +30,15 @@ export function readName(shown: string): string {
   }
 }
 
-/** The name of a log in a command that people paste into a shell; `readName` takes it. */
+/** Formats a log name for a command that users paste into a shell. `readName` parses the result. */
 export function shellName(name: string): string {
   return shellText(needsQuotes(name) ? quoted(name) : name);
 }
 
-/** No argument can hold a NUL, and a quoted form would be taken for the name in it. */
+/**
+ * Whether a name must be quoted as an argument: it has control characters (an argument cannot hold a NUL), or it would
+ * itself be read as a quoted name.
+ */
 function needsQuotes(name: string): boolean {
   return name.search(CONTROL) >= 0 || readName(name) !== name;
 }
@@ -43,34 +47,37 @@ function quoted(text: string): string {
   return showLine(JSON.stringify(text));
 }
 
-/** A line or a cell that is made already: control characters that are left in it are written out. */
+/** Escapes any control characters in an already formatted line or cell. */
 export function showLine(line: string): string {
   return line.replaceAll(CONTROL, escaped);
 }
 
-/** One word of a command that people paste into a shell: as it is, or in quotes within which the shell runs and expands nothing. */
+/**
+ * Quotes one word of a command that users paste into a shell, if needed, so that the shell neither expands nor executes
+ * any of it.
+ */
 export function shellText(word: string): string {
   return /^(?!=)[\w.,:=+/@%-]+$/.test(word) ? word : `'${word.replaceAll("'", String.raw`'\''`)}'`;
 }
 
-/** As in JSON: a character above U+FFFF takes two escapes. */
+/** Escapes a character as JSON does, with two `\u` escapes for one above U+FFFF. */
 function escaped(character: string): string {
   return character.replaceAll(/./gs, (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`);
 }
 
-/** Characters that take two columns of a terminal, and those that take none. */
+/** Characters that are two terminal columns wide (`WIDE`), and those without width (`ZERO`). */
 const WIDE =
   /[\u1100-\u115F\u2E80-\u303E\u3041-\uA4CF\uAC00-\uD7A3\uF900-\uFAFF\uFE30-\uFE6F\uFF00-\uFF60\uFFE0-\uFFE6\u{20000}-\u{3FFFD}]|\p{Emoji_Presentation}/u;
 const ZERO = /\p{Mn}|\p{Me}/u;
 
-/** Columns of a terminal that a line takes. */
+/** Returns the width of a line in terminal columns. */
 export function columnsOf(line: string): number {
   let columns = 0;
   for (const character of line) columns += columnsOfOne(character);
   return columns;
 }
 
-/** At most so many columns; where something is left out, an ellipsis says so. */
+/** Truncates a line to at most `columns` terminal columns, ending it with an ellipsis if it was cut. */
 export function cutTo(line: string, columns: number): string {
   if (columnsOf(line) <= columns) return line;
   let kept = '';
@@ -97,7 +104,7 @@ export function timeText(at: number, millis = false): string {
   return `${day} ${text}${millis ? `.${String(time.getMilliseconds()).padStart(3, '0')}` : ''}`;
 }
 
-/** `1 key`, `2 keys`. */
+/** Formats a count with its noun: `1 key`, `2 keys`. */
 export function countText(count: number | bigint, noun: string): string {
   return `${count} ${noun}${Number(count) === 1 ? '' : 's'}`;
 }

@@ -1,4 +1,4 @@
-/** Values: read from arguments, files and standard input, and shown so that a person can read them. */
+/** Reads values from arguments, files and standard input, and formats them for display. */
 import { isUtf8 } from 'node:buffer';
 import { constants, openSync, readFileSync, statSync } from 'node:fs';
 import { Socket } from 'node:net';
@@ -10,18 +10,24 @@ import { showName, showText } from './text.ts';
 
 const LF = 0x0a;
 const CR = 0x0d;
-/** Bytes of a line that is not at its end yet: the base64 of the largest value fits. */
+/** The maximum length of an input line. The base64 of the largest value fits. */
 const LINE_BYTES_MAX = 8 * 1024 * 1024;
-/** Such a character may end a line or belong to a value, and a wrong guess cannot be taken out of a log again. */
+/**
+ * The error for a lone CR. It could be a line end or part of a value, and a wrong guess could not be removed from the
+ * log.
+ */
 const BARE_CR =
   'has a carriage return (CR) without a line feed (LF): end lines with LF or CR LF, or give values that contain CR in base64 (--base64)';
 
-/** The text of bytes that are UTF-8, otherwise undefined. */
+/** Decodes bytes as UTF-8, or returns undefined if they are not valid UTF-8. */
 export function textOf(value: Uint8Array): string | undefined {
   return isUtf8(value) ? Buffer.from(value).toString('utf8') : undefined;
 }
 
-/** A value on one line: text as it is, text with control characters in quotes, other bytes as `base64:…`. */
+/**
+ * Formats a value for one line: plain text as it is, text with control characters in quotes, and other bytes as
+ * `base64:…`.
+ */
 export function showValue(value: Uint8Array, base64: boolean): string {
   const text = base64 ? undefined : textOf(value);
   if (text === undefined) return `${base64 ? '' : 'base64:'}${base64Of(value)}`;
@@ -35,8 +41,8 @@ export function jsonValue(value: Uint8Array, base64: boolean): { value: string }
 }
 
 /**
- * The bytes of a value: as they were given, or what their base64 stands for. Throws UsageError for what is not base64, and for an
- * argument of the command line that was no UTF-8: what stands there is no longer what was given.
+ * Returns the bytes of a given value, decoded from base64 if requested. Throws UsageError for invalid base64, and for a
+ * command-line argument that was not UTF-8, because Node has already replaced its invalid bytes.
  */
 export function parseValue(given: string | Uint8Array, base64: boolean): Uint8Array {
   if (base64) return parseBase64(Buffer.from(given).toString('latin1'));
@@ -50,24 +56,24 @@ export function parseValue(given: string | Uint8Array, base64: boolean): Uint8Ar
 
 function parseBase64(given: string): Uint8Array {
   const bytes = Buffer.from(given, 'base64');
-  // The program base64 breaks its lines.
+  // Ignore line breaks, which the `base64` program inserts.
   if (bytes.toString('base64').replaceAll('=', '') !== given.trim().replaceAll(/[=\r\n]/g, ''))
     throw new UsageError(`${JSON.stringify(given)} is not base64 (--base64)`);
   return bytes;
 }
 
-/** The bytes of the file of `--file`, which may be a pipe. Rejects with UsageError. */
+/** Reads the file given by `--file`, which may be a pipe. Rejects with UsageError. */
 export async function bytesOfFile(path: string): Promise<Buffer> {
   try {
     if (process.platform !== 'linux' || !statSync(path).isFIFO()) return readFileSync(path);
-    // A read that waits for a pipe keeps the process from ending, also in another thread.
+    // Read a pipe without blocking: a blocked read, even in another thread, would keep the process from exiting.
     return await buffer(new Socket({ fd: openSync(path, constants.O_RDONLY | constants.O_NONBLOCK), writable: false }));
   } catch (error) {
     throw new UsageError(`the file ${path} (--file) cannot be read: ${messageOf(error)}`);
   }
 }
 
-/** The text of a file or of a line, which is at this place. Throws UsageError. */
+/** Decodes a file or line as text. Throws a UsageError that names `place` if it is not text. */
 export function textAt(bytes: Uint8Array, place: string): string {
   try {
     return decodeFile(bytes);
@@ -76,7 +82,7 @@ export function textAt(bytes: Uint8Array, place: string): string {
   }
 }
 
-/** The lines of the file of `--file`, as `linesOf` has them. */
+/** Reads the file given by `--file`, and splits it into lines as `linesOf` does. */
 export async function linesOfFile(path: string): Promise<Uint8Array[]> {
   return Array.fromAsync(linesOf([await bytesOfFile(path)], showName(path)));
 }
@@ -84,8 +90,8 @@ export async function linesOfFile(path: string): Promise<Uint8Array[]> {
 type Chunks = AsyncIterable<Uint8Array | string> | Iterable<Uint8Array>;
 
 /**
- * The lines of a text as they come, in UTF-8, without byte-order marks and without the empty lines at its end. Throws
- * UsageError for a line that is no text, has a carriage return inside, or is longer than any value.
+ * Yields the input's lines as they arrive, in UTF-8, without byte-order marks or trailing empty lines. Throws
+ * UsageError for a line that is not text, contains a carriage return, or is longer than any value.
  */
 export async function* linesOf(input: Chunks, name = 'standard input'): AsyncGenerator<Uint8Array, void, undefined> {
   let [read, given] = [0, 0];
@@ -98,9 +104,9 @@ export async function* linesOf(input: Chunks, name = 'standard input'): AsyncGen
   }
 }
 
-/** A line ends at LF or CR LF, which are not part of it. */
+/** Splits the input at LF or CR LF, and yields the lines without those. */
 async function* rawLinesOf(input: Chunks): AsyncGenerator<Uint8Array, void, undefined> {
-  /** Pieces of the line that is not at its end yet. */
+  /** The chunks of the current, unfinished line. */
   let pieces: Buffer[] = [];
   let bytes = 0;
   for await (const chunk of input) {
@@ -134,12 +140,12 @@ function base64Of(value: Uint8Array): string {
   return Buffer.from(value).toString('base64');
 }
 
-/** The id of a lease in hex, as etcdctl has it. */
+/** Formats a lease id in hex, as etcdctl does. */
 export function leaseText(id: bigint): string {
   return BigInt.asUintN(64, id).toString(16).padStart(16, '0');
 }
 
-/** Throws UsageError. */
+/** Parses a lease id in hex. Throws UsageError if it is invalid. */
 export function readLease(given: string): bigint {
   if (/^[0-9a-f]{1,16}$/i.test(given)) return BigInt.asIntN(64, BigInt(`0x${given}`));
   throw new UsageError(

@@ -1,4 +1,7 @@
-/** Two proposers want different values, and the second has to take the value of the first. */
+/**
+ * The demo of single-decree Paxos: two proposers want different values, and the second must adopt the first one's
+ * value.
+ */
 import type { Ballot, Decided } from '../../client/index.ts';
 import { shortBallot } from '../trace/words.ts';
 import {
@@ -19,9 +22,12 @@ import { TooLateError } from './stage.ts';
 import type { Stage } from './stage.ts';
 import { listText, text } from '../language.ts';
 
-/** How long the promise that completes the first quorum is delayed: less than the second after which a proposer starts again. */
+/**
+ * The delay of the promise that completes the first quorum. It is under one second, after which the proposer would
+ * start over.
+ */
 const HOLD_MS = 800;
-/** After this time, the vote was never asked for. */
+/** If the vote has not appeared after this time, the Accept was never sent. */
 const VOTE_MS = 3_000;
 
 const FIRST = 'node-1';
@@ -30,7 +36,7 @@ const SECOND = 'node-2';
 export async function basic(stage: Stage): Promise<void> {
   const { acceptors, quorum } = stage;
   const [p1 = '', p2 = ''] = stage.proposers;
-  // Without these, the others are exactly a quorum, so the delayed promise determines when phase 2 begins.
+  // Cutting these off leaves exactly a quorum, so the delayed promise determines when phase 2 begins.
   const away = acceptors.slice(quorum - 1, -1);
   const [held = ''] = acceptors;
   stage.title(text('A duel: {p1} wants {first}, {p2} wants {second}', { p1, first: FIRST, p2, second: SECOND }));
@@ -47,7 +53,7 @@ export async function basic(stage: Stage): Promise<void> {
   await stage.cut([p1], away);
   await stage.hold(HOLD_MS, [held], [p1]);
   const answer = stage.client(p1).decide(stage.log, FIRST);
-  // It may fail while another step is awaited.
+  // Avoid an unhandled rejection if the call fails while another step is awaited.
   answer.catch(() => undefined);
   const first = await halfDone(stage, p1);
   await overtaken(stage, p2, first);
@@ -70,7 +76,7 @@ export async function basic(stage: Stage): Promise<void> {
   stage.claim(text('That is what every reader finds in slot 0 from now on.'), isEqual(await stage.values(), [FIRST]));
 }
 
-/** The first proposer gets its promises, and one vote. Returns the ballot of that vote. */
+/** Lets the first proposer get its promises but only one vote. Returns the ballot of that vote. */
 async function halfDone(stage: Stage, p1: string): Promise<Ballot> {
   const { acceptors, quorum } = stage;
   const last = acceptors.at(-1) ?? '';
@@ -108,7 +114,7 @@ async function halfDone(stage: Stage, p1: string): Promise<Ballot> {
   return ballot;
 }
 
-/** The second proposer finds the vote. */
+/** Lets the second proposer find that vote in phase 1 and complete the decision. */
 async function overtaken(stage: Stage, p2: string, first: Ballot): Promise<void> {
   const { acceptors, quorum } = stage;
   const away = acceptors.slice(0, acceptors.length - quorum);

@@ -1,6 +1,6 @@
 /**
- * What a demonstration states is checked here against the events of the members. Each check is a function of the events alone, so its
- * tests can show that it fails when one event is different. Members are named as in the charts: `p1`, `a3`, `l2`.
+ * Checks a demo's claims against the members' trace events. Each check depends only on the events, so tests can show
+ * that it fails when one event differs. Members are named as in the charts: `p1`, `a3`, `l2`.
  */
 import { memberShort } from '../../client/trace.ts';
 import type { Ballot } from '../../client/index.ts';
@@ -11,7 +11,7 @@ import type { Member } from '../gather.ts';
 import { shortBallot, slotsText } from '../trace/words.ts';
 import { textOf } from '../values.ts';
 
-/** Whether a statement holds, and the evidence for or against it. */
+/** Whether a claim holds, and the evidence for or against it. */
 export interface Verdict {
   readonly holds: boolean;
   readonly because: string;
@@ -25,7 +25,7 @@ export function verdict(holds: boolean, because: string): Verdict {
 
 // ── looking at events ──────────────────────────────────────────────────────────────────────────────────────────────────
 
-/** What an event must match, beside its kind. */
+/** A filter for events. `by` is the member that reported the event. */
 export interface Where {
   readonly by?: string;
   readonly slot?: number;
@@ -33,7 +33,7 @@ export interface Where {
   readonly message?: TraceMessage;
 }
 
-/** The events of a kind that match. */
+/** Returns the events of one kind that match the filter. */
 export function those<K extends TraceKind>(events: Events, kind: K, where: Where = {}) {
   const { by, slot, ballot, message } = where;
   return events.filter(
@@ -54,7 +54,7 @@ export function isSame(a: Ballot | undefined, b: Ballot | undefined): boolean {
   return a !== undefined && b !== undefined && sameBallot(a, b);
 }
 
-/** The members that these events are from. */
+/** Returns the members that reported these events. */
 export function membersOf(events: Events): Set<string> {
   return new Set(events.map(({ member }) => memberShort(member)));
 }
@@ -67,7 +67,7 @@ export function voters(events: Events, slot: number, ballot: Ballot): Set<string
   return membersOf(those(events, 'voted', { slot, ballot }));
 }
 
-/** `a1`, `a1, a2 and a3`, `nobody`. */
+/** Lists members in English: `a1`, `a1, a2 and a3`, or `nobody`. */
 export function named(members: Iterable<string>): string {
   const all = [...members].sort();
   const last = all.pop() ?? 'nobody';
@@ -78,7 +78,9 @@ export function valueText(value: Uint8Array | undefined): string {
   return value === undefined ? '?' : (textOf(value) ?? '?');
 }
 
-/** Whether the events include everything that a member says it has done in the log. */
+/**
+ * Whether the trace has caught up with a member: the events cover all the progress that its status reports for the log.
+ */
 export function isTold(events: Events, { id, said }: Pick<Member, 'id' | 'said'>): boolean {
   if (typeof said === 'string') return true;
   const by = memberShort({ role: said.role, id });
@@ -97,19 +99,19 @@ export function isTold(events: Events, { id, said }: Pick<Member, 'id' | 'said'>
 
 // ── statements ─────────────────────────────────────────────────────────────────────────────────────────────────────────
 
-/** At least `quorum` acceptors promised the ballot. */
+/** Checks that at least `quorum` acceptors promised the ballot. */
 export function isPromised(events: Events, ballot: Ballot, quorum: number): Verdict {
   const who = promisers(events, ballot);
   return verdict(who.size >= quorum, `${named(who)} promised ${shortBallot(ballot)}`);
 }
 
-/** This acceptor voted in the slot at the ballot, and no other one. */
+/** Checks that this acceptor, and no other, voted in the slot at the ballot. */
 export function votedAlone(events: Events, slot: number, ballot: Ballot, acceptor: string): Verdict {
   const who = voters(events, slot, ballot);
   return verdict(who.size === 1 && who.has(acceptor), votersText(who, slot, ballot));
 }
 
-/** At least `quorum` acceptors voted in the slot at the ballot, and none of those that were away. */
+/** Checks that at least `quorum` acceptors voted in the slot at the ballot, and that none in `away` did. */
 export function isChosen(
   events: Events,
   slot: number,
@@ -125,7 +127,10 @@ function votersText(who: Iterable<string>, slot: number, ballot: Ballot): string
   return `${named(who)} voted in slot ${slot} at ${shortBallot(ballot)}`;
 }
 
-/** Before the proposer sent a value for the slot at `ballot`, a promise reported a vote there, at `earlier`, for this value. */
+/**
+ * Checks that, before the proposer sent an Accept for the slot at `ballot`, a promise reported a vote for `value` at
+ * the ballot `earlier`.
+ */
 export function foundVote(
   events: Events,
   by: string,
@@ -137,7 +142,7 @@ export function foundVote(
   for (const { peer, votes } of those(before, 'received', { by, ballot, message: 'promise' })) {
     const vote = votes.find((one) => covers(one, slot) && isSame(one.ballot, earlier));
     if (vote === undefined) continue;
-    // Of a range of votes, only the first value is reported.
+    // For a range of votes, the trace has only the first value.
     const found = vote.first === slot && vote.value !== undefined ? valueText(vote.value) : undefined;
     const text = `${memberShort(peer)} reported its vote at ${shortBallot(earlier)}`;
     return verdict(found === undefined || found === value, found === undefined ? text : `${text} for ${found}`);
@@ -145,10 +150,13 @@ export function foundVote(
   return verdict(false, `no promise of ${shortBallot(ballot)} reported a vote at ${shortBallot(earlier)} in time`);
 }
 
-/** The proposer asked for votes for this value in the slot, and for no other value; with a ballot: there. */
+/**
+ * Checks that the proposer sent Accepts for this value in the slot, and for no other value. With `ballot`, only that
+ * ballot is considered.
+ */
 export function sentOnly(events: Events, by: string, slot: number, value: string, ballot?: Ballot): Verdict {
   const sent = those(events, 'sent', { by, slot, ballot, message: 'accept' });
-  // Of a range of values, only the first one is reported.
+  // For a batch of values, the trace has only the first one.
   const told = sent.flatMap((each) => (each.first === slot && each.value !== undefined ? valueText(each.value) : []));
   const what = sent.length === 0 ? 'no Accept' : [...new Set(told)].join(', ') || 'several values';
   return verdict(sent.length > 0 && told.every((text) => text === value), `${by} sent ${what}`);
@@ -159,7 +167,7 @@ export function isHigher(ballot: Ballot, than: Ballot): Verdict {
   return verdict(holds, `${shortBallot(ballot)} is ${holds ? '' : 'not '}higher than ${shortBallot(than)}`);
 }
 
-/** No proposer asked for a promise. */
+/** Checks that no proposer sent a Prepare. */
 export function withoutPrepare(events: Events): Verdict {
   const [prepare] = those(events, 'sent', { message: 'prepare' });
   return prepare === undefined
@@ -167,7 +175,7 @@ export function withoutPrepare(events: Events): Verdict {
     : verdict(false, `${memberShort(prepare.member)} sent Prepare(${shortBallot(prepare.ballot)})`);
 }
 
-/** No proposer and no learner saw anything chosen, and no ballot has a quorum of votes in a slot. */
+/** Checks that no proposer or learner saw a value chosen, and that no ballot has a quorum of votes in any slot. */
 export function nothingChosen(events: Events, quorum: number): Verdict {
   const seen = events.find(({ kind }) => kind === 'chosen' || kind === 'learned');
   if (seen !== undefined)
@@ -176,7 +184,7 @@ export function nothingChosen(events: Events, quorum: number): Verdict {
   return verdict(most < quorum, `at most ${most} of the ${quorum} votes that it takes`);
 }
 
-/** Before the learner learned the slot, it had the votes of `quorum` acceptors at one ballot. */
+/** Checks that the learner had received votes from `quorum` acceptors at one ballot before it learned the slot. */
 export function counted(events: Events, by: string, slot: number, quorum: number): Verdict {
   const [learned] = those(events, 'learned', { by, slot });
   if (learned === undefined) return verdict(false, `${by} did not learn slot ${slot}`);
@@ -186,7 +194,7 @@ export function counted(events: Events, by: string, slot: number, quorum: number
   return verdict(who.size >= quorum, `${by} had the votes of ${named(who)} when it learned slot ${slot}`);
 }
 
-/** The learner learned and applied nothing. */
+/** Checks that the learner learned and applied nothing. */
 export function stoodStill(events: Events, by: string): Verdict {
   const [moved] = [...those(events, 'learned', { by }), ...those(events, 'applied', { by })];
   return moved === undefined
@@ -194,7 +202,7 @@ export function stoodStill(events: Events, by: string): Verdict {
     : verdict(false, `${by} ${moved.kind} ${slotsText(moved.first, moved.count)}`);
 }
 
-/** The learner applied the slots [0, end), each once, in order. */
+/** Checks that the learner applied the slots [0, end) in order, each once. */
 export function appliedInOrder(events: Events, by: string, end: number): Verdict {
   let next = 0;
   for (const { first, count } of those(events, 'applied', { by })) {
@@ -204,7 +212,7 @@ export function appliedInOrder(events: Events, by: string, end: number): Verdict
   return verdict(next >= end, `${by} applied ${slotsText(0, next)}, one after the other`);
 }
 
-/** Two lists of values are the same. */
+/** Checks that two lists of values are equal. */
 export function isEqual(found: readonly string[], wanted: readonly string[]): Verdict {
   const holds = found.length === wanted.length && found.every((value, at) => value === wanted[at]);
   return verdict(holds, holds ? found.join(', ') : `${found.join(', ')}; and not ${wanted.join(', ')}`);

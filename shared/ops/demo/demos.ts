@@ -1,4 +1,4 @@
-/** The demonstrations, and how one is played: the same for `synodctl demo` and for the tours of the console. */
+/** The list of demos and the code that runs one, shared by `synodctl demo` and the console's tours. */
 import { faults } from '../../client/faults.ts';
 import { ClientError } from '../../client/index.ts';
 import { IS_INSTALLED, START_WITH } from '../../client/local-ports.ts';
@@ -19,11 +19,14 @@ import { text } from '../language.ts';
 
 export interface Demo extends Pick<StageOptions, 'drawn' | 'omitted'> {
   readonly about: Text;
-  /** The title of a picture, if it shows only a part. Default: `about`. */
+  /** The title of the demo's diagram, if that shows only part of the demo. Default: `about`. */
   readonly caption?: string;
-  /** The smallest number of members, where one is not enough. */
+  /** The minimum number of members of each role, where one is not enough. */
   readonly takes: Readonly<Partial<Record<RoleName, number>>>;
-  /** If the number of acceptors matters: the possible ones, and that of a cluster that is started for it. */
+  /**
+   * Set if the number of acceptors matters: `of` lists the numbers that work, and `started` is the number to use when
+   * starting a cluster for this demo.
+   */
   readonly acceptors?: { readonly of: readonly number[]; readonly started: number };
   readonly play: (stage: Stage) => Promise<void>;
 }
@@ -64,23 +67,29 @@ export const DEMOS: Readonly<Record<string, Demo>> = {
     takes: { proposer: 2 },
     drawn: ['proposer', 'acceptor'],
     omitted: ['applied', 'gap', 'rejected', 'campaign', 'leader', 'resign'],
-    // With five, two may be lost and a majority is left but no fast quorum. With four, both have the same size.
+    // With five acceptors, losing two leaves a majority but no fast quorum. With four, both quorums have the same size.
     acceptors: { of: [4, 5], started: 5 },
     play: fast,
   },
 };
 
-/** How often a demonstration is played again on a machine that is too busy for it. */
+/** The maximum number of attempts, for a machine that is too busy to keep the demo's timing. */
 const TRIES_MAX = 4;
 
 export interface PlayOptions extends Omit<StageOptions, 'drawn' | 'omitted'> {
-  /** The machine was too busy or events were lost, and the demonstration begins again with another log. */
+  /** Called when the demo restarts with a new log, because the machine was too busy or events were lost. */
   readonly onAgain: (why: string) => void;
-  /** A try is over, however it went, and its faults are healed, but for those of `stage.unhealed`. */
+  /**
+   * Called after every attempt, successful or not, once its faults are healed (except at the members in
+   * `stage.unhealed`).
+   */
   readonly onClosed?: (stage: Stage) => void;
 }
 
-/** Plays a demonstration on a cluster that has passed `checkCluster`. Throws a DemoError if the events contradict its text, or if it is interrupted. */
+/**
+ * Runs a demo on a cluster that has passed `checkCluster`. Throws a DemoError if the events contradict a claim, or if
+ * it is interrupted.
+ */
 export async function playDemo({ play, drawn, omitted }: Demo, reach: Reach, options: PlayOptions): Promise<void> {
   for (let tries = 1; ; tries++) {
     const stage = new Stage(reach, { ...options, drawn, omitted });
@@ -100,19 +109,19 @@ export async function playDemo({ play, drawn, omitted }: Demo, reach: Reach, opt
   }
 }
 
-/** Throws FAILED_PRECONDITION, with what to start, if the demonstration cannot be played on this cluster. */
+/** Throws FAILED_PRECONDITION, with advice on how to start a suitable cluster, if the demo cannot run on this one. */
 export async function checkCluster(name: string, { takes, acceptors }: Demo, reach: Reach): Promise<void> {
   const { endpoints, timeoutMs, tls } = reach;
   const { places, source } = endpoints;
   const refuse = (why: string): never => {
     throw new ClientError('FAILED_PRECONDITION', `demo ${name} ${why}`, 'none');
   };
-  // Throws, with what to start, if nobody is there at all.
+  // `reachable` throws, with advice on what to start, if a role has no running member at all.
   for (const role of ['acceptor', 'proposer', 'learner'] as const) endpoints.reachable(role);
   const down = places.filter(({ listening }) => !listening).map(memberName);
   if (down.length > 0) refuse(`takes every member, and ${down.join(', ')} cannot be reached (${source})`);
   const start = `${START_WITH}${tls === undefined ? '' : ' --tls'} --faults${acceptors === undefined ? '' : ` --acceptors ${acceptors.started}`}`;
-  // The package has no such script.
+  // Suggest `npm run demo` only in a checkout, because the installed package has no such script.
   const alone = (how: string): string => (IS_INSTALLED ? '' : `, or ${how}`);
   const another = `start such a cluster with ${start} --data FOLDER --port-base N, and give the demo the same --port-base${alone(`run npm run demo -- ${name} --alone`)}`;
   for (const { address } of places)

@@ -1,4 +1,4 @@
-/** What the demonstration of Fast Paxos states, checked as in `claims.ts`. */
+/** Checks the claims of the Fast Paxos demo against trace events, in the same way as `claims.ts`. */
 import { memberShort } from '../../client/trace.ts';
 import type { Ballot } from '../../client/index.ts';
 import type { Traced } from '../../client/trace.ts';
@@ -8,7 +8,7 @@ import { shortBallot } from '../trace/words.ts';
 import { covers, isSame, membersOf, named, those, valueText, verdict, voters, withoutPrepare } from './claims.ts';
 import type { Events, Verdict } from './claims.ts';
 
-/** The number of acceptors, and how many of them choose a value at a fast ballot. */
+/** The number of acceptors, and the size of a fast quorum. */
 export interface Sizes {
   readonly acceptors: number;
   readonly fast: number;
@@ -20,7 +20,7 @@ export interface Place {
   readonly ballot: Ballot;
 }
 
-/** Acceptors by the value that they voted for. */
+/** Maps each value to the acceptors that voted for it. */
 type Votes = Map<string, Set<string>>;
 
 function addVote(votes: Votes, value: string, acceptor: string): void {
@@ -37,7 +37,7 @@ function votesText(votes: Votes): string {
   return [...votes].map(([value, who]) => `${value}: ${named(who)}`).join('; ') || 'nobody voted';
 }
 
-/** The votes at the fast ballot went to both values, and no value can get a fast quorum any more. */
+/** Checks that each of the values got votes at the fast ballot, and that none can still reach a fast quorum. */
 export function isCollision(events: Events, place: Place, values: readonly string[], sizes: Sizes): Verdict {
   const votes = votesAt(events, place);
   const left = sizes.acceptors - voters(events, place.slot, place.ballot).size;
@@ -45,13 +45,13 @@ export function isCollision(events: Events, place: Place, values: readonly strin
   return verdict(isSplit && values.every((value) => votes.has(value)), votesText(votes));
 }
 
-/** At least one proposer saw the collision by itself. */
+/** Checks that at least one proposer detected the collision. */
 export function sawCollision(events: Events, place: Place): Verdict {
   const who = membersOf(those(events, 'collision', place));
   return verdict(who.size > 0, `seen by ${named(who)}`);
 }
 
-/** A fast quorum voted for the value, and no proposer asked for a promise. */
+/** Checks that a fast quorum voted for the value, and that no proposer sent a Prepare. */
 export function isChosenFast(events: Events, place: Place, value: string, fast: number): Verdict {
   const votes = votesAt(events, place);
   const direct = withoutPrepare(events);
@@ -59,7 +59,7 @@ export function isChosenFast(events: Events, place: Place, value: string, fast: 
   return verdict(hasQuorum && direct.holds, `${votesText(votes)}; ${direct.because}`);
 }
 
-/** Fewer than a fast quorum voted at the fast ballot. */
+/** Checks that fewer acceptors than a fast quorum voted at the fast ballot. */
 export function tooFew(events: Events, { slot, ballot }: Place, fast: number): Verdict {
   const who = voters(events, slot, ballot);
   return verdict(who.size < fast, `${named(who)} voted at ${shortBallot(ballot)}; it takes ${fast}`);
@@ -68,8 +68,8 @@ export function tooFew(events: Events, { slot, ballot }: Place, fast: number): V
 export type SendingOf = (received: Traced) => Traced | undefined;
 
 /**
- * The messages that led to an event, each caused by the receipt of the one before, starting with the Accept of the slot. Undefined if the
- * events do not lead there, for example because a timer was involved.
+ * Returns the causal chain of messages from the slot's Accept to an event, each sent in response to the previous one.
+ * Undefined if there is no such chain, for example because a timer triggered a step.
  */
 export function wayFrom(place: Place, events: Events, end: Traced, sendingOf: SendingOf): Traced[] | undefined {
   const way: Traced[] = [];
@@ -87,16 +87,17 @@ export function wayFrom(place: Place, events: Events, end: Traced, sendingOf: Se
   return undefined;
 }
 
-/** The event came after this number of messages, one after the other. */
+/** Checks that the event came after exactly `wanted` message delays. */
 export function inDelays(way: readonly Traced[], end: Traced, wanted: number): Verdict {
   const hops = way.map(({ member, message = '' }) => `${memberShort(member)} ─${message.toUpperCase()}─▶ `);
   return verdict(way.length === wanted, `${hops.join('')}${memberShort(end.member)}`);
 }
 
 /**
- * Before the proposer sent a value for the slot at `ballot`, promises reported the fast votes, and its value is one that they allow (R8):
- * the one with |Q| + f − n votes of a quorum Q or, if there is none, any that was voted for. If the slot was recovered before, the vote
- * at the highest classic ballot decides.
+ * R8: checks that the proposer's value at `ballot` is one that the fast votes in its promises allow. That is the value
+ * with at least |Q| + f − n votes (Q: the promising acceptors, f: the size of a fast quorum, n: all acceptors) or, if
+ * there is none, any value that got a vote. If the slot was recovered before, the vote at the highest classic ballot
+ * decides.
  */
 export function pickedByPromises(events: Events, by: string, ballot: Ballot, place: Place, sizes: Sizes): Verdict {
   const [sent] = those(events, 'sent', { by, ballot, slot: place.slot, message: 'accept' });
@@ -119,8 +120,9 @@ export function pickedByPromises(events: Events, by: string, ballot: Ballot, pla
 }
 
 /**
- * The same for the proposer that opened the fast ballot: it sent its value at the next ballot, based on the votes that it had received,
- * without a Prepare. `own`: the value that it sent at the fast ballot itself, which acceptors do not repeat to it.
+ * Like `pickedByPromises`, for coordinated recovery: checks that the proposer that opened the fast ballot picked its
+ * value from the votes that it had received, and sent it without a Prepare. `own` is the value that it sent at the fast
+ * ballot, which acceptors do not echo back.
  */
 export function pickedByVotes(events: Events, by: string, place: Place, own: string, sizes: Sizes): Verdict {
   const [start] = those(events, 'recovering', { by, slot: place.slot });
@@ -146,7 +148,7 @@ function picked(votes: Votes, quorum: number, sent: string, { acceptors, fast }:
   return verdict(holds, `${votesText(votes)}; ${quorum} + ${fast} − ${acceptors} = ${bound}: ${why}; sent: ${sent}`);
 }
 
-/** The proposer forwarded a proposal to the leader, and got its answer. */
+/** Checks that the proposer forwarded a proposal to the leader and received its response. */
 export function wentToLeader(events: Events, by: string, leader: string): Verdict {
   const both = [
     ...those(events, 'sent', { by, message: 'forward' }),
@@ -156,7 +158,7 @@ export function wentToLeader(events: Events, by: string, leader: string): Verdic
   return verdict(found.size === 2, `between ${by} and ${leader}: ${[...found].join(' and ') || 'nothing'}`);
 }
 
-/** What the proposers counted between two moments, by name: `way.fast` and so on, and `collisions`. */
+/** Returns how much the proposers' counters grew between two polls, by name (`way.fast`, `collisions` and so on). */
 export function countedSince(before: readonly Member[], now: readonly Member[]): ReadonlyMap<string, number> {
   const sums = new Map<string, number>();
   const add = (members: readonly Member[], sign: 1 | -1): void => {
@@ -172,7 +174,7 @@ export function countedSince(before: readonly Member[], now: readonly Member[]):
   return sums;
 }
 
-/** The proposers' metrics show at least these numbers. */
+/** Checks that each named counter grew by at least the given amount. */
 export function isCounted(sums: ReadonlyMap<string, number>, least: Readonly<Record<string, number>>): Verdict {
   const found = Object.keys(least).map((name) => `${name.replace('way.', '')} ${sums.get(name) ?? 0}`);
   const holds = Object.entries(least).every(([name, count]) => (sums.get(name) ?? 0) >= count);

@@ -1,4 +1,7 @@
-/** Fast Paxos: a value in two message delays, two values that collide, both recoveries, and what happens without a fast quorum. */
+/**
+ * The demo of Fast Paxos: a value chosen in two message delays, a collision, both kinds of recovery, and the fallback
+ * without a fast quorum.
+ */
 import type { Decided, SynodClient } from '../../client/index.ts';
 import type { Traced } from '../../client/trace.ts';
 import { BALLOT_ZERO } from '../../paxos/ballot.ts';
@@ -28,12 +31,12 @@ import { listText, text } from '../language.ts';
 const ONE = 'one';
 const RED = 'red';
 const BLUE = 'blue';
-/** Two Accepts cross within this time, which is less than the 200 ms after which a proposer gives up on a fast quorum. */
+/** The delay that makes two Accepts cross. It is below the 200 ms after which a proposer gives up on a fast quorum. */
 const HOLD_MS = 120;
-/** Longer than that. */
+/** A delay long enough to make a proposer give up on a fast quorum. */
 const SLOW_MS = 350;
 const SEEN_MS = 3_000;
-/** A leader opens a log for fast voting after a second or more. */
+/** How long to wait for the leader to open the log for fast voting, which takes a second or more. */
 const OPEN_MS = 20_000;
 /** Slot 0 at ballot zero, where every decree begins. */
 const START: Place = { slot: 0, ballot: BALLOT_ZERO };
@@ -53,7 +56,7 @@ export async function fast(stage: Stage): Promise<void> {
   await stage.settle();
   stage.claim(
     text("The proposers' metrics confirm it."),
-    // Which way the others went can depend on what a proposer learned in time.
+    // These are lower bounds, because the path of the other proposals depends on what each proposer learned in time.
     isCounted(countedSince(before, await counters(stage)), {
       ...{ 'way.fast': 1, 'way.coordinated': 0, 'way.recovered': recovered, 'way.fallback': 2 },
       ...{ collisions: 1, recoveries: 1 },
@@ -61,7 +64,10 @@ export async function fast(stage: Stage): Promise<void> {
   );
 }
 
-/** The members with their metrics. A proposer that is missing from one of two looks would make their difference wrong. */
+/**
+ * Polls the members' metrics. Throws if a running proposer does not respond, because the difference between two polls
+ * would then be wrong.
+ */
 async function counters(stage: Stage): ReturnType<Stage['members']> {
   const members = await stage.members();
   if (members.some(({ place, said }) => place.role === 'proposer' && place.listening && typeof said === 'string'))
@@ -103,8 +109,9 @@ async function twoDelays(stage: Stage, { acceptors, fast: quorum }: Sizes): Prom
 }
 
 /**
- * Returns how many clients heard of the path `recovered`. That can be none: a proposer whose timer comes before the refusal counts a
- * fallback, and one that gets the chosen value from a learner counts no path.
+ * Plays the collision with classic recovery, and returns how many clients got the path `recovered`. That can be 0: a
+ * proposer whose timer fires before the rejection arrives counts a fallback, and one that gets the chosen value from a
+ * learner counts no path.
  */
 async function collided(stage: Stage, sizes: Sizes): Promise<number> {
   const [p1 = '', p2 = ''] = stage.proposers;
@@ -175,7 +182,7 @@ async function coordinated(stage: Stage, sizes: Sizes): Promise<void> {
   const { slot } = place;
   const recovering = await stage.maybe((events) => those(events, 'recovering', { slot })[0], SEEN_MS);
   await stage.heal();
-  // Without a cause, it was a timer that started the recovery.
+  // An event without a cause means that a timer, not the collision, started the recovery.
   if (recovering === undefined || recovering.cause === 0)
     throw new TooLateError(`${leader} did not see the collision in time`);
   const slots = (await answers).map((each) => each.slot);
@@ -205,7 +212,7 @@ async function coordinated(stage: Stage, sizes: Sizes): Promise<void> {
 
 type Propose = (by: string, value: string, protocol: 'multi' | 'fast') => ReturnType<SynodClient['propose']>;
 
-/** A log with a leader, which opens it for fast voting. */
+/** Sets up a log with a leader, and waits until the leader opens it for fast voting. */
 async function openedLog(stage: Stage, propose: Propose) {
   const [p1 = '', p2 = ''] = stage.proposers;
   await stage.scene(
@@ -293,7 +300,10 @@ async function withoutQuorum(stage: Stage, sizes: Sizes): Promise<void> {
 
 // ── what the scenes share ──────────────────────────────────────────────────────────────────────────────────────────────
 
-/** Lets the values of two proposers arrive first at different halves of the acceptors. Returns a sentence about it. */
+/**
+ * Delays messages so that each proposer's value arrives first at a different half of the acceptors. Returns a sentence
+ * that describes this.
+ */
 async function cross(stage: Stage, one: string, two: string): Promise<Text> {
   const half = Math.ceil(stage.acceptors.length / 2);
   const [near, far] = [stage.acceptors.slice(0, half), stage.acceptors.slice(half)];
@@ -317,7 +327,10 @@ async function crossed(stage: Stage, place: Place, sizes: Sizes): Promise<void> 
     throw new TooLateError('the two values did not cross on their way');
 }
 
-/** The event came after this number of message delays from the Accept. Throws a TooLateError if a message was sent again. */
+/**
+ * Checks that the event came `delays` message delays after the Accept. Throws a TooLateError if a message had to be
+ * resent.
+ */
 function cameAfter(stage: Stage, end: Traced | undefined, place: Place, delays: number): Verdict {
   const way = end && wayFrom(place, stage.events, end, stage.sendingOf.bind(stage));
   if (way === undefined) throw new TooLateError('a message had to be sent again');

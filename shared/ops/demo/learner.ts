@@ -1,4 +1,4 @@
-/** Each learner counts votes by itself. One falls behind, and catches up. */
+/** The demo of learning: each learner counts votes on its own, and one falls behind and catches up. */
 import { memberShort } from '../../client/trace.ts';
 import { slotsText } from '../trace/words.ts';
 import { appliedInOrder, counted, isEqual, named, stoodStill, those, verdict } from './claims.ts';
@@ -71,7 +71,7 @@ export async function learner(stage: Stage): Promise<void> {
   stage.claim(text('Both learners hold the same.'), isEqual(await stage.values(late), await stage.values(on)));
 }
 
-/** What the late learner asked for, and from whom it got votes. */
+/** Checks that the lagging learner received votes, and reports what it asked for and who sent them. */
 function caughtUp(events: Events, by: string): Verdict {
   const from = those(events, 'received', { by, message: 'votes' }).map(({ peer }) => memberShort(peer));
   const [gap] = those(events, 'gap', { by });

@@ -1,4 +1,4 @@
-/** A log with a leader: phase 1 once, and what happens to a half-done slot when the leader is gone. */
+/** The demo of Multi-Paxos: a leader runs phase 1 once, and after its loss a new leader finishes its half-done slot. */
 import type { Ballot, SynodClient } from '../../client/index.ts';
 import { shortBallot } from '../trace/words.ts';
 import {
@@ -22,7 +22,7 @@ import { listText, text } from '../language.ts';
 
 const MORE = ['two', 'three', 'four'];
 const HALF = 'half-done';
-/** After this time, the vote was never asked for. */
+/** If the vote has not appeared after this time, the Accept was never sent. */
 const VOTE_MS = 10_000;
 
 export async function multi(stage: Stage): Promise<void> {
@@ -130,7 +130,7 @@ async function takenOver(stage: Stage, client: SynodClient, leader: string, ball
   );
 }
 
-/** The slot in which the leader sent the last value, once this acceptor voted there. */
+/** Returns the slot in which the leader sent the value `HALF`, once the acceptor `by` has voted there. */
 function halfDone(events: Events, by: string, leader: string): number | undefined {
   const sent = those(events, 'sent', { by: leader, message: 'accept' });
   const slot = sent.find(({ value }) => valueText(value) === HALF)?.first;

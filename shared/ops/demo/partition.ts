@@ -1,4 +1,7 @@
-/** Without a minority, work continues. Without a majority, nothing is chosen, and nothing is lost. */
+/**
+ * The demo of partitions: the cluster keeps working without a minority. Without a majority, nothing is chosen and
+ * nothing is lost.
+ */
 import { ClientError } from '../../client/index.ts';
 import type { Ballot } from '../../client/index.ts';
 import { isChosen, isEqual, named, nothingChosen, those, verdict } from './claims.ts';
@@ -8,7 +11,7 @@ import { listText, text } from '../language.ts';
 
 const PATIENT = 'patient';
 const HASTY = 'hasty';
-/** How long the hasty client waits. */
+/** The timeout of the client that gives up. */
 const HASTY_MS = 1_500;
 
 export async function partition(stage: Stage): Promise<void> {
@@ -48,7 +51,7 @@ export async function partition(stage: Stage): Promise<void> {
     },
   );
   await stage.isolate([another]);
-  // What was chosen before must not be reported after it.
+  // Wait for pending trace events, so that an earlier decision is not mistaken for one made after the cut.
   await stage.settle();
   const before = stage.events.length;
   const patient = client.propose(stage.log, PATIENT);

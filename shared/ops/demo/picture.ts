@@ -1,6 +1,6 @@
 /**
- * The picture of a demonstration: the few steps of each scene that carry its point, and who was cut off meanwhile. The steps come from the
- * members' events, and the shading from the faults that were in force.
+ * Builds a demo's diagram: the few key steps of each scene, taken from the members' events, with shading for the
+ * members that a fault had cut off.
  */
 import { memberShort } from '../../client/trace.ts';
 import type { Traced, TraceKind, TraceMessage } from '../../client/trace.ts';
@@ -9,18 +9,18 @@ import { describeInChinese } from '../trace/zh.ts';
 import type { Scene, Step } from '../trace/rows.ts';
 import { describe, partOf } from '../trace/words.ts';
 
-/** What the picture shows of a scene. */
+/** Selects what the diagram shows of one scene. */
 export interface Band {
   readonly sentence: string;
-  /** The kinds of events and of received messages that are drawn. */
+  /** The kinds of events and received messages to draw. */
   readonly shows: readonly (TraceKind | TraceMessage)[];
-  /** Nothing is drawn about slot 0, which a client's session takes. */
+  /** Leave out slot 0, which holds the opening of the client's session. */
   readonly skipsSession?: boolean;
-  /** Nothing is drawn after the first event of this kind. */
+  /** Draw nothing after the first event of this kind. */
   readonly until?: TraceKind;
 }
 
-/** Messages from the first members to the second are lost between two times, in milliseconds since 1970. */
+/** Messages from `from` to `to` were dropped between two Unix times, in milliseconds. */
 interface Cut {
   readonly from: readonly string[];
   readonly to: readonly string[];
@@ -31,9 +31,9 @@ interface Cut {
 
 interface Take {
   readonly band: Band;
-  /** One for each event: one sender, and at most one receiver. */
+  /** One step per event, each with one sender and at most one receiver. */
   readonly steps: Step[];
-  /** The proposers that did anything in this scene. */
+  /** The proposers that were active in this scene. */
   readonly proposers: Set<string>;
   isOver: boolean;
 }
@@ -53,7 +53,7 @@ export class Picture {
     this.#lanes = lanes;
   }
 
-  /** A scene begins. One without a band is not in the picture. */
+  /** Starts a scene. If `band` is undefined, the scene is left out of the diagram. */
   scene(band: Band | undefined): void {
     this.#take = band && { band, steps: [], proposers: new Set(), isOver: false };
     if (this.#take !== undefined) this.#takes.push(this.#take);
@@ -68,7 +68,7 @@ export class Picture {
     take.isOver = event.kind === until;
     if (event.kind === 'sent' || !shows.includes(event.message ?? event.kind)) return;
     const part = partOf(event);
-    // Phase 1 is about all slots from its first one on.
+    // Phase 1 events are kept even if they start at slot 0, because they cover all later slots too.
     if (skipsSession && part !== 'phase 1' && event.first === 0 && event.count === 1) return;
     const [from, to] = event.kind === 'received' ? [[memberShort(event.peer)], [member]] : [[member], []];
     if (![...from, ...to].every((lane) => this.#lanes.includes(lane))) return;
@@ -83,7 +83,7 @@ export class Picture {
     });
   }
 
-  /** From now on, messages from the first members to the second are lost, until one of these faults is healed. */
+  /** Records that messages from `from` to `to` are dropped until one of these faults is healed. */
   cut(from: readonly string[], to: readonly string[], faultIds: readonly string[], wallMs: number): void {
     this.#cuts.push({ from, to, faultIds, sinceMs: wallMs, untilMs: Infinity });
   }
@@ -93,12 +93,12 @@ export class Picture {
       if (cut.faultIds.some((id) => faultIds.includes(id))) cut.untilMs = Math.min(cut.untilMs, wallMs);
   }
 
-  /** What the demonstration itself did to a member. */
+  /** Adds a step for something that the demo did to a member, such as killing it. */
   mark(member: string, { en, zh }: Text, wallMs: number): void {
     this.#take?.steps.push({ ...NO_STEP, wallMs, from: [member], text: en, zh });
   }
 
-  /** What a reader must know, for below the picture. */
+  /** Returns the notes to print below the diagram. */
   notes(): string[] {
     const skipsSession = this.#takes.some(({ band }) => band.skipsSession);
     return skipsSession ? [...NOTES, 'Slot 0, which opens the session of the client, is left out.'] : NOTES;
@@ -112,17 +112,20 @@ export class Picture {
     });
   }
 
-  /** A proposer or learner is cut off if it reaches no acceptor; an acceptor, if none of the proposers that are at work reaches it. */
+  /**
+   * Returns the lanes to shade at a step. A proposer or learner is cut off if it reaches no acceptor, and an acceptor
+   * if no active proposer reaches it.
+   */
   #cutOff({ wallMs, from, to }: Step, proposers: readonly string[], before: Step | undefined): string[] {
     const cuts = this.#cuts.filter(({ sinceMs, untilMs }) => sinceMs <= wallMs && wallMs < untilMs);
     const isLost = (a: string, b: string): boolean => cuts.some((cut) => cut.from.includes(a) && cut.to.includes(b));
     const acceptors = this.#lanes.filter((lane) => lane.startsWith('a'));
     const isAlone = (lane: string): boolean => acceptors.every((acceptor) => isLost(lane, acceptor));
     const working = proposers.filter((proposer) => !isAlone(proposer));
-    // While no proposer is at work, the acceptors stay as they were.
+    // If no proposer is active, acceptors keep the shading of the previous step.
     const isAway = (lane: string): boolean =>
       working.length > 0 ? working.every((each) => isLost(each, lane)) : before?.shaded.includes(lane) === true;
-    // A cut may go one way only, or come while a message is on its way.
+    // Never shade the two ends of a delivered message: a cut may be one-way, or begin while the message is in flight.
     const talking = to.length > 0 ? [...from, ...to] : [];
     return this.#lanes.filter((lane) => !talking.includes(lane) && (acceptors.includes(lane) ? isAway : isAlone)(lane));
   }
@@ -134,8 +137,8 @@ const isSame = (a: readonly string[], b: readonly string[]): boolean => a.join()
 const union = (a: readonly string[], b: readonly string[]): string[] => [...new Set([...a, ...b])].sort();
 
 /**
- * One message to several members becomes one step. Where another proposer was there first, it becomes a second step: who was first where
- * is the point of a collision.
+ * Merges a message to several members into one step. Receivers that another proposer reached first get a separate step,
+ * because the order of arrival is what explains a collision.
  */
 function joinReceivers(steps: readonly Step[]): Step[] {
   const joined = new Map<string, Step>();
@@ -150,7 +153,7 @@ function joinReceivers(steps: readonly Step[]): Step[] {
   return [...joined.values()];
 }
 
-/** The same message from several members to the same receivers, or the same event in several members, becomes one step. */
+/** Merges equal steps of several members: the same message to the same receivers, or the same local event. */
 function joinSenders(steps: readonly Step[]): Step[] {
   const joined = new Map<string, Step>();
   for (const step of steps) {

@@ -1,4 +1,7 @@
-/** What a demonstration is played on: a running cluster, the events of its members, and faults that are healed at the end. */
+/**
+ * The environment of a demo: a running cluster, the trace events of its members, and injected faults, which are healed
+ * at the end.
+ */
 import { randomBytes } from 'node:crypto';
 import { faults } from '../../client/faults.ts';
 import { ClientError, connect } from '../../client/index.ts';
@@ -23,63 +26,68 @@ import type { Teller } from './teller.ts';
 import type { Text } from '../language.ts';
 import { text } from '../language.ts';
 
-/** Kills a proposer's process and waits until it is gone. Only possible for a cluster that ends with the demonstration. */
+/**
+ * Kills a proposer's process and waits for it to exit. Available only for a cluster that was started just for the demo.
+ */
 export type Kill = (proposer: number) => Promise<void>;
 
 export interface StageOptions {
   readonly demo: string;
-  /** Is called once for each stage, when its lanes are known. */
+  /** Creates the demo's output. Called once per stage, after its lanes are known. */
   readonly teller: (stage: Stage) => Teller;
   /** Interrupts the demonstration. */
   readonly signal: AbortSignal;
-  /** How long the teller may hold up all scenes together. Faults and proposals last that much longer. Milliseconds, default 0. */
+  /**
+   * The longest total time for which the output may pause between scenes. The lifetime of faults and the timeout of
+   * proposals are extended by it. Default: 0.
+   */
   readonly heldMsMax?: number;
-  /** Roles with lanes. */
+  /** The roles that get lanes in the chart. */
   readonly drawn: readonly RoleName[];
-  /** Events that are not drawn, because others show the same. */
+  /** Events that are not drawn, because other events show the same thing. */
   readonly omitted: readonly (TraceMessage | TraceKind)[];
   readonly kill: Kill | undefined;
 }
 
-/** A demonstration that cannot go on, or whose text the events contradict. */
+/** The demo cannot continue, or the events contradict one of its claims. */
 export class DemoError extends Error {}
 
-/** This try shows neither that the text is right nor that it is wrong. Another one, with a new log, may. */
+/** This attempt neither confirms nor refutes the demo's claims. Another attempt with a new log may. */
 export class InconclusiveError extends DemoError {}
 
-/** Something came too late between two messages. */
+/** A step missed its time window, because the machine is busy. */
 export class TooLateError extends InconclusiveError {
   constructor(what: string) {
     super(`${what}: this machine is busy`);
   }
 }
 
-/** If this process is killed, its faults end after this time. */
+/** Injected faults expire after this time, in case this process is killed before it heals them. */
 const FAULT_MS = 180_000;
-/** Time limit for what must happen. Generous, because a busy machine is slow, not wrong. */
+/** The timeout for something that must happen. It is generous, so that a busy machine does not fail the demo. */
 const WAIT_MS = 30_000;
-/** Short, because some scenes react to what they see. */
+/** How long trace events are held back for ordering. It is short, because some scenes react to the events. */
 const SETTLE_MS = 60;
 const FLUSH_MS = 120;
-/** Time limit for hearing of what members have already done. */
+/** The timeout for trace events to catch up with the members' reported progress. */
 const TOLD_MS = 10_000;
 const PROPOSE_MS = 60_000;
 
-/** Housekeeping of the cluster, which says nothing about Paxos. */
+/** Housekeeping events, which are never drawn because they teach nothing about Paxos. */
 const HIDDEN: ReadonlySet<string> = new Set([
   ...['synced', 'trimmed', 'peer', 'pause', 'lost', 'unfound'],
   ...['ask', 'would-promise', 'tell', 'fetch', 'alive', 'heartbeat', 'finish'],
 ]);
 
 export class Stage {
-  /** The events of the log, in one order. */
+  /** The trace events of the current log, merged from all members. */
   readonly events: Traced[] = [];
   readonly picture: Picture;
   /** The members of each role: `a1`, `a2`, … */
   readonly acceptors: readonly string[];
   readonly proposers: readonly string[];
   readonly learners: readonly string[];
-  /** The members that are drawn. */
+  /** The members that have a lane in the chart. */
   readonly lanes: readonly string[];
   log = '';
   readonly #reach: Reach;
@@ -87,19 +95,19 @@ export class Stage {
   readonly #places: readonly Place[];
   readonly #teller: Teller;
   readonly #clients: SynodClient[] = [];
-  /** Where each fault is that is not known to be healed, by its id. */
+  /** The member of each injected fault that is not known to be healed, by fault id. */
   readonly #faults = new Map<string, Place>();
   readonly #began = performance.now();
-  /** The sending of each received message. */
+  /** Maps each `received` event to its `sent` event. */
   readonly #sendings = new Map<Traced, Traced>();
   readonly #waiting = new Rows(false);
-  /** What is drawn only once although it may repeat: requests for what is still missing. */
+  /** The keys of `gap` and `votes` events that were drawn. Their repeats are not drawn. */
   readonly #once = new Set<string>();
   #merged: MergedTrace | undefined;
   #stop = new AbortController();
-  /** Why a trace has a gap. */
+  /** Set if a member's trace has a gap; gives the reason. */
   #lost: string | undefined;
-  /** The member that was removed on purpose, so that its trace may end. */
+  /** The member that was removed on purpose, so that the end of its trace is not counted as a gap. */
   #removed = '';
   #drawn = 0;
   #claims = 0;
@@ -117,7 +125,7 @@ export class Stage {
     this.lanes = lanes(...options.drawn);
     this.picture = new Picture(this.lanes);
     this.#teller = options.teller(this);
-    // A proposal may wait for long. It fails when its client is closed.
+    // On an abort, close the clients, so that pending proposals fail instead of waiting for their long timeout.
     options.signal.addEventListener('abort', this.#closeClients);
   }
 
@@ -126,17 +134,17 @@ export class Stage {
     return Math.floor(this.acceptors.length / 2) + 1;
   }
 
-  /** The time after which a fault ends by itself. Milliseconds. */
+  /** The time after which an injected fault expires. */
   get faultMs(): number {
     return FAULT_MS + (this.#options.heldMsMax ?? 0);
   }
 
-  /** After `close`: the members that did not answer when their faults were to be healed. */
+  /** After `close`, the members whose faults could not be healed because they did not respond. */
   get unhealed(): Place[] {
     return [...new Set(this.#faults.values())];
   }
 
-  /** Begins with a log that nobody has used, and forgets the events of the one before. */
+  /** Switches to a fresh log, and discards the events of the previous one. */
   async newLog(): Promise<void> {
     if (this.#merged !== undefined) await this.settle();
     this.#flush();
@@ -166,12 +174,12 @@ export class Stage {
     void this.#follow(merged);
   }
 
-  /** The sending of a received message, if it was seen. */
+  /** Returns the `sent` event of a received message, if the trace has it. */
   sendingOf(received: Traced): Traced | undefined {
     return this.#sendings.get(received);
   }
 
-  /** The present state of the members. */
+  /** Polls the current status of all members. */
   members(): Promise<Member[]> {
     return gather(this.#reach, { log: this.log, all: false, logsMax: 1 });
   }
@@ -180,11 +188,14 @@ export class Stage {
     this.#teller.title(text);
   }
 
-  /** `band`: what the picture shows of this scene. Without it, the scene is only told as text. */
+  /**
+   * Starts a scene once the user is ready. `band` selects what the diagram shows of it; without one, the scene appears
+   * only as text.
+   */
   async scene(text: Text, band?: Band): Promise<void> {
     await this.settle();
     this.#flush();
-    // What happens while the reader reads belongs to no scene.
+    // Events that arrive while waiting for the user belong to no scene.
     this.picture.scene(undefined);
     await this.#teller.before?.(text);
     this.#flush();
@@ -192,7 +203,10 @@ export class Stage {
     this.#teller.scene(text, band !== undefined);
   }
 
-  /** A scene that cannot wait for the reader, because the cluster goes on by itself. It is not in the picture. */
+  /**
+   * Starts a scene without waiting for the user, for when the cluster moves on by itself. The scene is not in the
+   * diagram.
+   */
   async nextScene(text: Text): Promise<void> {
     await this.settle();
     this.#flush();
@@ -205,7 +219,7 @@ export class Stage {
     this.#teller.say(text);
   }
 
-  /** States something that the events must confirm. Throws a DemoError if they do not, or if some are missing. */
+  /** Presents a claim with its check. Throws a DemoError if the check failed, or if events are missing. */
   claim(text: Text, check: Verdict): void {
     this.#flush();
     requireAllEvents(this.#merged?.dropped ?? 0, this.#lost);
@@ -219,7 +233,7 @@ export class Stage {
     this.#teller.end(this.#claims, performance.now() - this.#began, this.log, this.#options.kill === undefined);
   }
 
-  /** Waits until the events show something, and returns it. Throws a DemoError if that takes too long. */
+  /** Waits until `find` returns a result for the events, and returns it. Throws a DemoError on a timeout. */
   async until<T>(what: string, find: (events: Events) => T | undefined | false, msMax = WAIT_MS): Promise<T> {
     const found = await this.maybe(find, msMax);
     if (found !== undefined) return found;
@@ -227,7 +241,7 @@ export class Stage {
     throw new DemoError(`this did not happen within ${msMax / 1_000} s: ${what}`);
   }
 
-  /** Like `until`, for what need not happen: undefined if it did not in time. */
+  /** Like `until`, but returns undefined on a timeout. */
   async maybe<T>(find: (events: Events) => T | undefined | false, msMax: number): Promise<T | undefined> {
     for (const end = realClock.now() + msMax; ;) {
       const found = find(this.events);
@@ -246,8 +260,9 @@ export class Stage {
   }
 
   /**
-   * Waits until all events so far have arrived, and then for a short silence. Members are asked how far they are, because events can take
-   * long on a busy machine. The silence is limited: a cluster need not come to rest.
+   * Waits until all events so far have arrived, and then for a short silence. It polls the members' progress to know
+   * what to wait for, because events can be slow on a busy machine. The wait for silence is bounded, since a cluster
+   * may never become quiet.
    */
   async settle(): Promise<void> {
     const members = await this.members();
@@ -259,7 +274,7 @@ export class Stage {
     }
   }
 
-  /** A client that knows all members or, of the role of `only`, just that one. */
+  /** Creates a client of all members. If `only` names a member, the client uses no other member of that role. */
   client(only?: string): SynodClient {
     const addresses = (role: RoleName): string[] => {
       const all = this.#places.filter((each) => each.role === role);
@@ -274,13 +289,18 @@ export class Stage {
     return client;
   }
 
-  /** The values in the log that took effect, in order; `learner`: only what that one has. */
+  /**
+   * Reads the values that took effect in the log, in order. With `learner`, reads only what that learner has applied.
+   */
   async values(learner?: string): Promise<string[]> {
     const { entries } = await this.client(learner).read(this.log, { linearizable: learner === undefined });
     return entries.map(({ value }) => Buffer.from(value).toString());
   }
 
-  /** Cuts members off from one another; `one`: only messages from the first to the second are lost. Returns what `heal` takes. */
+  /**
+   * Cuts two groups of members off from each other. With `one`, only messages from `left` to `right` are dropped.
+   * Returns the fault ids for `heal`.
+   */
   async cut(left: readonly string[], right: readonly string[], way: 'both' | 'one' = 'both'): Promise<string[]> {
     const [out, back]: FaultDirection[] = way === 'one' ? ['out', 'in'] : ['both', 'both'];
     const made = [this.#make({ kind: 'cut' }, left, right, out), this.#make({ kind: 'cut' }, right, left, back)];
@@ -296,12 +316,14 @@ export class Stage {
     await this.cut(names, others);
   }
 
-  /** Delays the messages from the first to the second. */
+  /** Delays the messages from `left` to `right` by `ms`. */
   async hold(ms: number, left: readonly string[], right: readonly string[]): Promise<void> {
     await this.#make({ kind: 'delay', ms, jitterMs: 0 }, left, right, 'out');
   }
 
-  /** Ends these faults, by default all of this demonstration. Those of a member that does not answer are tried again at the end. */
+  /**
+   * Heals these faults, by default all of this demo's. Faults at a member that does not respond are retried by `close`.
+   */
   async heal(ids: readonly string[] = [...this.#faults.keys()]): Promise<void> {
     if (ids.length === 0) return;
     this.picture.heal(ids, Date.now());
@@ -311,7 +333,7 @@ export class Stage {
         if (own.length === 0) return;
         const isHealed = await faults.heal(place.address, own, this.#reach.timeoutMs, this.#reach.tls).then(
           () => true,
-          // A member that is down has no faults any more.
+          // A refused connection means that the member is down, and its faults ended with it.
           (error: unknown) => error instanceof ClientError && error.refused,
         );
         if (isHealed) for (const id of own) this.#faults.delete(id);
@@ -319,7 +341,10 @@ export class Stage {
     );
   }
 
-  /** Removes a proposer: kills its process if possible, otherwise isolates it. Says which. */
+  /**
+   * Removes a proposer by killing its process if possible, and otherwise by isolating it. Returns a phrase that says
+   * which.
+   */
   async remove(proposer: string): Promise<Text> {
     this.#removed = proposer;
     const { kill } = this.#options;
@@ -330,7 +355,7 @@ export class Stage {
     return how;
   }
 
-  /** Heals all faults at once, and then waits until the reader has seen everything. */
+  /** Heals all faults immediately, and then waits until all output is shown. */
   async close(): Promise<void> {
     this.#flush();
     await this.heal();
@@ -365,14 +390,14 @@ export class Stage {
       }
       return id;
     });
-    // After a failure, healing must not overtake the faults that are still on their way.
+    // Wait for all requests even if one fails, so that healing cannot overtake a fault that is still being injected.
     await Promise.allSettled(made);
     return Promise.all(made);
   }
 
   async #follow(merged: MergedTrace): Promise<void> {
     for await (const event of merged) {
-      // The trace of the log before may still return some events.
+      // Skip late events from the previous log's trace.
       if (event.log !== this.log) continue;
       this.events.push(event);
       const sending = merged.sendingOf(event);
@@ -390,7 +415,7 @@ export class Stage {
 
   #isDrawn(event: Traced): boolean {
     const what = event.message ?? event.kind;
-    // A message is drawn where it is received.
+    // A message is drawn once, for its `received` event.
     if (event.kind === 'sent' || HIDDEN.has(what) || this.#options.omitted.includes(what)) return false;
     if (what !== 'gap' && what !== 'votes') return true;
     const peer = event.peer === undefined ? '' : memberShort(event.peer);
@@ -411,13 +436,16 @@ export class Stage {
   }
 }
 
-/** The part of a row that belongs to these lanes, if there is any. */
+/** Restricts a row to these lanes. Returns nothing if its sender or all its receivers have no lane. */
 function within(row: Row, lanes: readonly string[]): Row[] {
   const to = row.to.filter((lane) => lanes.includes(lane));
   return !lanes.includes(row.from) || (row.to.length > 0 && to.length === 0) ? [] : [{ ...row, to }];
 }
 
-/** Throws an InconclusiveError if events are missing: then nothing is confirmed, and nothing refuted. `lost`: why a trace has a gap. */
+/**
+ * Throws an InconclusiveError if events are missing, since a claim can then be neither confirmed nor refuted. `lost` is
+ * the reason for a gap in a trace.
+ */
 export function requireAllEvents(dropped: number, lost: string | undefined): void {
   const gap = dropped > 0 ? `${dropped} events were lost on the way` : lost;
   if (gap !== undefined) throw new InconclusiveError(gap);

@@ -1,4 +1,4 @@
-/** Whom a demonstration is told to: a terminal, or a page of the console. */
+/** The output of a demo: a terminal, or a page of the console. */
 import type { Traced } from '../../client/trace.ts';
 import type { Text } from '../language.ts';
 import type { Row } from '../trace/rows.ts';
@@ -6,16 +6,19 @@ import type { Verdict } from './claims.ts';
 
 export interface Teller {
   title(text: Text): void;
-  /** The scene before is over. This one begins when the promise resolves; a rejection ends the demonstration. */
+  /**
+   * Called between scenes with the next scene's text. The scene starts when the promise resolves; a rejection ends the
+   * demo.
+   */
   before?(text: Text): Promise<void>;
-  /** A scene begins. `isPictured`: it is the last one of the stage's picture from now on. */
+  /** Starts a scene. If `isPictured`, it is now the last scene of `stage.picture`. */
   scene(text: Text, isPictured: boolean): void;
   say(text: Text): void;
   event?(event: Traced): void;
   row(row: Row): void;
   claim(text: Text, verdict: Verdict): void;
-  /** `stays`: the cluster keeps running, so the log can be read. */
+  /** Ends the demo. `stays` is true if the cluster keeps running, so that the user can still read the log. */
   end(claims: number, ms: number, log: string, stays: boolean): void;
-  /** Resolves once the reader has seen everything. */
+  /** Resolves once all output has been shown. */
   printed?(): Promise<void>;
 }

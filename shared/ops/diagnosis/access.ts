@@ -1,4 +1,4 @@
-/** What clients can do now. Every view of a diagnosis says this first. */
+/** Determines whether clients can currently read and write. Every display of a diagnosis starts with this. */
 import { text } from '../language.ts';
 import type { Text } from '../language.ts';
 import { answering, failsCheck, heardBy, isUnreachable, ofRole } from '../member.ts';
@@ -7,7 +7,9 @@ import { isPartialOutage } from './findings.ts';
 import type { Verdict } from './findings.ts';
 import type { Voters } from './voters.ts';
 
-/** Each is a clause without a full stop. A read is a linearizable one, as is the default in etcd. */
+/**
+ * A clause, without a full stop, for each level of access. "Read" means a linearizable read, which is etcd's default.
+ */
 export const ACCESS_WORDS = {
   full: text('clients can read and write'),
   unknown: text('it is not known whether clients can read and write'),
@@ -40,7 +42,10 @@ export function judgeAccess(
   return reads === undefined ? 'no-writes' : reads ? 'read-only' : 'none';
 }
 
-/** A read needs a learner that reaches a phase-1 quorum, and no proposer. Undefined if the members that answer do not tell. */
+/**
+ * Whether linearizable reads work. They need a learner that reaches a phase-1 quorum, but no proposer. Undefined if the
+ * responses do not show it.
+ */
 function canRead(members: readonly Member[], voters: Voters): boolean | undefined {
   if (voters.quorum === undefined) return undefined;
   if (!voters.canElect(voters.up)) return false;

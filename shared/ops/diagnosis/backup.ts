@@ -1,13 +1,13 @@
-/** What is wrong with the backup, by what `synod backup` has told the learners. */
+/** Finds problems with the backup, from what `synod backup` has reported to the learners. */
 import type { BackupReport } from '../../wire/gen/synod/v1/learner.ts';
 import { answering } from '../member.ts';
 import type { Member } from '../member.ts';
 import type { Finding, Problem } from './findings.ts';
 
-/** As in the alert SynodBackupOld. */
+/** A backup counts as old after this time, the same threshold as in the alert SynodBackupOld. */
 export const BACKUP_OLD_MS = 5 * 60_000;
 
-/** The report with the newest point: a learner that the backup does not reach has an old one, or none. */
+/** Returns the freshest backup report. A learner that the backup process cannot reach has an old report, or none. */
 export function backupOf(members: readonly Member[]): BackupReport | undefined {
   const reports = answering('learner', members).flatMap(({ said }) => said.status.backup ?? []);
   return reports.sort((a, b) => a.ageMs - b.ageMs)[0];

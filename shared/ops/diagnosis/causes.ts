@@ -1,4 +1,7 @@
-/** Tells causes from symptoms. The advice for a symptom is wrong while its cause lasts: it would send an operator to healthy members. */
+/**
+ * Separates causes from symptoms. While a cause lasts, the advice for its symptoms is misleading, because it points to
+ * healthy members.
+ */
 import { answering, failsCheck, isSame } from '../member.ts';
 import type { Member } from '../member.ts';
 import { isQuorumLost, POLICIES } from './findings.ts';
@@ -7,7 +10,10 @@ import type { Voters } from './voters.ts';
 
 const ORDER = Object.keys(POLICIES);
 
-/** The findings without the symptoms of the verdict, causes first. A member that only waits for others is noted as `info`. */
+/**
+ * Removes the findings that are symptoms of the verdict, and sorts causes first. A member that is only waiting for
+ * others is downgraded to `info`.
+ */
 export function selectCauses(
   found: readonly Finding[],
   verdict: Verdict,
@@ -22,7 +28,7 @@ export function selectCauses(
 }
 
 function listSymptoms(verdict: Verdict): readonly Problem['code'][] {
-  // An acceptor that is cut off hears too few learners, and no log can elect a leader or fill a gap.
+  // Without a quorum, partitioned acceptors see too few learners, and no log can elect a leader or fill a gap.
   if (isQuorumLost(verdict))
     return ['few-holders', 'few-copies', 'zone-needed', 'leader-lost', 'not-elected', 'log-stalled', 'lag'];
   if (verdict.code === 'no-learner')
@@ -32,7 +38,9 @@ function listSymptoms(verdict: Verdict): readonly Problem['code'][] {
   return [];
 }
 
-/** Whether a member is not ready only because of another problem of its own, or because it waits for other members. */
+/**
+ * Whether a `not-ready` finding is only the effect of another problem of that member, or of waiting for other members.
+ */
 function isEffect(
   { reason, member }: Finding,
   all: readonly Finding[],

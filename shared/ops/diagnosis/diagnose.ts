@@ -1,4 +1,4 @@
-/** What is wrong with a cluster. `synodctl status`, `top` and the console only draw the result. */
+/** Works out what is wrong with a cluster. `synodctl status`, `top` and the console only display the result. */
 import type { ClusterMembers } from '../../membership/member-list.ts';
 import { toleratedLosses } from '../../paxos/quorum/losses.ts';
 import type { BackupReport } from '../../wire/gen/synod/v1/learner.ts';
@@ -31,39 +31,39 @@ import { common, judge, unservedBy } from './verdict.ts';
 import { Voters, without } from './voters.ts';
 import { findList, findZones, listDownZones, listNeededZones } from './zones.ts';
 
-/** What all members said at one moment. */
+/** The status of all members at one moment. */
 export interface Snapshot {
   readonly members: readonly Member[];
-  /** Why the name of a role led to no member. */
+  /** For each role whose DNS name gave no member, the error. */
   readonly notFound?: ReadonlyMap<RoleName, Error> | undefined;
-  /** How many logs each member was asked for. */
+  /** The maximum number of logs that each member was asked for. */
   readonly logsMax?: number;
   readonly past?: Past;
 }
 
 export interface Diagnosis {
   readonly access: Access;
-  /** False while any log or store cannot be written. Null if the members that answer do not tell. */
+  /** Whether all logs and stores can be written. Null if the responses do not show it. */
   readonly canDecide: boolean | null;
-  /** How many more machines may be lost, whichever they are. Null without a quorum, or if that is not known. */
+  /** How many more machines can fail, in any combination. Null if there is no quorum, or if the number is unknown. */
   readonly survives: number | null;
   readonly holding: Holding | undefined;
-  /** Undefined if no acceptor shows a chosen list of members. */
+  /** The cluster's list of members. Undefined if no acceptor reports a chosen one. */
   readonly list: ClusterMembers | undefined;
-  /** The zones that are up, each with what its loss would cost. */
+  /** The zones that are up, each with the risk that its loss would bring. */
   readonly zones: readonly ZoneStatus[];
   readonly downZones: readonly string[];
   readonly verdict: Finding<Verdict>;
-  /** Causes come before their effects. What only follows from the verdict is left out. */
+  /** The problems found, causes before their effects. Mere symptoms of the verdict are left out. */
   readonly findings: readonly Finding[];
-  /** The process that stands for each role and id: the one that findings are about. */
+  /** One process for each role and id. Findings refer to these. */
   readonly members: readonly Member[];
   readonly voters: Voters;
   readonly hearings: readonly Hearing[];
   readonly logs: readonly LogHealth[];
   /** The name of each store, by its log. */
   readonly storeNames: ReadonlyMap<string, string>;
-  /** Undefined: no learner that answers has a report of one. */
+  /** Undefined if no reachable learner has a backup report. */
   readonly backup: BackupReport | undefined;
 }
 
@@ -83,7 +83,7 @@ export function diagnose({ members: all, notFound = new Map(), logsMax = Infinit
   const list = findList(members);
   const downZones = listDownZones(members, list);
   const zones = findZones(members).filter(({ name }) => !downZones.includes(name));
-  // A member that is away has a finding of its own, which says more.
+  // Skip the zone findings while a member is unavailable, since that member's own finding is more specific.
   const needed = away.length === 0 ? listNeededZones(zones) : [];
   const found = [
     ...duplicates(listed),
@@ -100,7 +100,7 @@ export function diagnose({ members: all, notFound = new Map(), logsMax = Infinit
   ];
   const findings = selectCauses(found, reason, members, voters).map((each) => ({ ...each, storeNames }));
   const severity = reason.code === 'ok' ? 'info' : canDecide === false ? 'error' : 'warning';
-  // Acceptors that are cut off still run, and would otherwise count as a reserve.
+  // Without a quorum, report no reserve: partitioned acceptors still run, and would otherwise be counted.
   const survives = isQuorumLost(reason) ? null : survivedLosses(voters, holding);
   return {
     access: judgeAccess(canDecide, reason, members, voters),
@@ -121,7 +121,10 @@ export function diagnose({ members: all, notFound = new Map(), logsMax = Infinit
   };
 }
 
-/** A member that answers goes first. A standby under its id stands for it only if its own address is not known. */
+/**
+ * Picks one process for each role and id. A responding member ranks first, then an unreachable one, and a standby with
+ * the same id last.
+ */
 function oneForEachId(members: readonly Member[]): Member[] {
   const rank = ({ said, standby }: Member): number => (standby !== undefined ? 0 : typeof said === 'string' ? 1 : 2);
   const byId = new Map<string, Member>();
@@ -140,13 +143,13 @@ function memberFindings(member: Member, voters: Voters, hearings: readonly Heari
   );
 }
 
-/** Where no acceptor was asked, the other members still tell which are away. */
+/** If no acceptor was polled, finds the unreachable acceptors from what the other members report. */
 function unheardAcceptors(members: readonly Member[], { ids, up }: Voters): Finding[] {
   if (ofRole('acceptor', members).length > 0) return [];
   return without(ids, up).map((id) => finding({ code: 'unreachable', why: '' }, { role: 'acceptor', id }));
 }
 
-/** Ids under which several processes answer. One process that answers at two addresses counts once. */
+/** Finds ids that several processes use. A process that responds at two addresses counts once. */
 function duplicates(members: readonly Member[]): Finding[] {
   const byId = new Map<string, { readonly who: Who; readonly addresses: Map<string, string> }>();
   for (const member of members) {
@@ -161,7 +164,7 @@ function duplicates(members: readonly Member[]): Finding[] {
     .map(({ who, addresses }) => finding({ code: 'duplicate-id', addresses: [...addresses.values()] }, who));
 }
 
-/** What is no single member's fault. */
+/** Finds the problems that belong to no single member. */
 function* clusterProblems(
   members: readonly Member[],
   voters: Voters,
@@ -171,13 +174,14 @@ function* clusterProblems(
     yield { code: 'faults-injected' };
   const learners = ofRole('learner', members);
   const areLearnersAsked = learners.length > 0 && learners.every(({ absent }) => absent !== 'not asked');
-  // Operators take a plain OK as leave to replace a disk, so it needs an answer from every learner.
+  // Operators treat a plain OK as permission to replace a disk, so it requires that every role, and every learner, was
+  // polled.
   if (ofRole('proposer', members).length === 0) yield { code: 'not-asked', role: 'proposer' };
   else if (ofRole('acceptor', members).length === 0) yield { code: 'not-asked', role: 'acceptor' };
   else if (!areLearnersAsked) yield { code: 'not-asked', role: 'learner' };
   if (areProposersPartitioned(members)) yield { code: 'proposers-partitioned' };
   if (areLearnersPartitioned(members)) yield { code: 'learners-partitioned' };
-  // A learner that is unreachable is named already, and may have the logs that the others lack.
+  // Skip these checks if a learner is unreachable: it has its own finding, and may hold the logs that the others lack.
   if (!learners.some(isUnreachable)) {
     const logs = common(answering('learner', members).map(({ said }) => unservedBy(said)));
     if (logs.length > 0 && areLearnersAsked) yield { code: 'log-unavailable', logs };
@@ -196,7 +200,7 @@ function* clusterProblems(
   else if (new Set(versions).size > 1) yield { code: 'versions-differ', versions: [...new Set(versions)].sort() };
 }
 
-/** Whether no quorum of acceptors hears as many learners as trimming needs. */
+/** Whether trimming is blocked, because no quorum of acceptors hears from enough learners. */
 function lacksHolders(members: readonly Member[], voters: Voters): boolean {
   const lacking = answering('acceptor', members).flatMap(({ id, said, standby }) => {
     const holders = heardBy(said, 'learner');

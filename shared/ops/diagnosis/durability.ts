@@ -1,4 +1,7 @@
-/** How many machines can be lost without losing data. Values that acceptors have trimmed exist only on learners, so these count too. */
+/**
+ * Computes how many machines can fail without data loss. Values that acceptors have trimmed exist only on learners, so
+ * learners count too.
+ */
 import { toleratedLosses } from '../../paxos/quorum/losses.ts';
 import { answering, heardBy } from '../member.ts';
 import type { Member } from '../member.ts';
@@ -7,13 +10,15 @@ import type { Voters } from './voters.ts';
 
 /** What the acceptors know about the learners. */
 export interface Holding {
-  /** The number of learners on record, running or not. */
+  /** The number of registered learners, running or not. */
   readonly learners: number;
-  /** How many running learners hold every trimmed value of a log, for the log where they are fewest. */
+  /** The number of running learners that hold all trimmed values of a log, minimized over all logs. */
   readonly copies: number;
 }
 
-/** Undefined if no acceptor has answered that takes part and knows all logs. */
+/**
+ * Combines the acceptors' reports about learners. Undefined if no voting acceptor that knows all logs has responded.
+ */
 export function findHolding(members: readonly Member[]): Holding | undefined {
   const reports = answering('acceptor', members).flatMap(({ said, standby }) => {
     const { journal, speaks } = said.status;
@@ -21,19 +26,22 @@ export function findHolding(members: readonly Member[]): Holding | undefined {
     return { learners: journal.learners, copies: journal.copies, heard: heardBy(said, 'learner').length };
   });
   if (reports.length === 0) return undefined;
-  // An acceptor that is cut off from a learner counts too few copies, so only the best connected ones are believed.
+  // An acceptor that is cut off from a learner counts too few copies, so use only the best-connected acceptors.
   const heard = Math.max(...reports.map((report) => report.heard));
   const copies = reports.filter((report) => report.heard === heard).map((report) => report.copies);
-  // A paused learner stays connected, but is no longer heard.
+  // Cap the copies at the learners that are heard from, because a paused learner stays connected.
   return { learners: Math.max(...reports.map((report) => report.learners)), copies: Math.min(heard, ...copies) };
 }
 
-/** Lowers the losses that the acceptors survive to those after which a learner still has every trimmed value. */
+/** Limits the losses that the acceptors survive, so that at least one learner with all trimmed values remains. */
 export function limitByLearners(acceptorLosses: number, holding: Holding | undefined): number {
   return Math.min(acceptorLosses, Math.max(0, (holding?.copies ?? Infinity) - 1));
 }
 
-/** How many more machines may be lost now, whichever they are. Null without a quorum, or if the members do not tell. */
+/**
+ * Returns how many more machines can fail now, in any combination. Null if there is no quorum, or if the responses do
+ * not show it.
+ */
 export function survivedLosses({ quorum, ids, up }: Voters, holding: Holding | undefined): number | null {
   if (quorum === undefined || holding === undefined) return null;
   const losses = toleratedLosses(quorum, maskOf(ids, up));

@@ -1,11 +1,16 @@
-/** Everything that can be wrong with a cluster, as data. `diagnose.ts` finds it, and `render.ts` puts it into words. */
+/**
+ * The types of everything that can be wrong with a cluster. `diagnose.ts` detects these, and `render.ts` turns them
+ * into text.
+ */
 import { DEFAULT_TIMING } from '../../base/timing.ts';
 import type { ZoneStatus } from '../../wire/gen/synod/v1/members.ts';
 import type { RoleName } from '../endpoints.ts';
 import { UNHEARD_MS } from '../member.ts';
 import type { Who } from '../member.ts';
 
-/** How many acceptors can vote. `needed` is null where it matters which of them do. */
+/**
+ * How many acceptors can vote, and how many are needed. `needed` is null if a quorum depends on which acceptors vote.
+ */
 export interface Votes {
   readonly voting: number;
   readonly acceptors: number;
@@ -23,17 +28,20 @@ export type Verdict =
   | { readonly code: 'dns-unreachable'; readonly role: RoleName; readonly error: string }
   | { readonly code: 'clusters-differ'; readonly clusters: readonly (readonly [id: string, at: readonly string[]])[] }
   | { readonly code: 'quorums-differ' }
-  /** `isPartition`: enough acceptors run, but no proposer reaches them. */
+  /** `isPartition` is true if enough acceptors run, but no proposer reaches them. */
   | ({ readonly code: 'no-quorum'; readonly isPartition: boolean } & Votes)
   | ({ readonly code: 'no-room' } & Votes)
   | { readonly code: 'no-votes' }
   | { readonly code: 'no-leaders' }
   | { readonly code: 'no-elections' }
-  /** `error`: why the name of the role leads to no member. */
+  /** `error` is set if the proposers' DNS name gave no member. */
   | { readonly code: 'no-proposer'; readonly error?: string }
-  /** `writable`: those of the `led` logs whose leaders have the session tables that learners send. */
+  /**
+   * `led` counts the logs that have a leader. `writable` counts those whose leader already has the session table, which
+   * only a learner can send.
+   */
   | { readonly code: 'no-learner'; readonly led: number; readonly writable: number; readonly error?: string }
-  /** `holders`: the unreachable learners, which may have the values. `isCut`: there may be more logs. */
+  /** `holders` are the unreachable learners, which may have the values. `isCut` is true if `logs` may be truncated. */
   | {
       readonly code: 'values-missing';
       readonly logs: readonly string[];
@@ -65,7 +73,7 @@ export function isQuorumLost({ code }: Verdict): boolean {
   return STATUS_WORDS[code] === 'NO QUORUM';
 }
 
-/** `why` is what a member said itself. It is shown, and never read. */
+/** A problem and its details. `why` is a member's own message; it is only displayed, never parsed. */
 export type Problem =
   | { readonly code: 'faults-injected' }
   | { readonly code: 'duplicate-id'; readonly addresses: readonly string[] }
@@ -81,9 +89,9 @@ export type Problem =
   | {
       readonly code: 'partition';
       readonly peers: readonly Who[];
-      /** Of the messages that are lost, seen from the member. */
+      /** The direction of the lost messages, as seen from the finding's member. */
       readonly direction: 'in' | 'out' | 'both';
-      /** Messages in the other direction are known to arrive. */
+      /** True if messages in the other direction are known to arrive. */
       readonly isOneWay: boolean;
     }
   | { readonly code: 'cannot-write' }
@@ -102,7 +110,10 @@ export type Problem =
   | { readonly code: 'proposers-partitioned' }
   | { readonly code: 'learners-partitioned' }
   | { readonly code: 'few-holders'; readonly needed: number; readonly running: number }
-  /** The acceptors survive `losses`, but trimmed values are on only `copies` of the `learners`. */
+  /**
+   * The acceptors would survive `losses` failures, but only `copies` of the `learners` learners hold the trimmed
+   * values.
+   */
   | { readonly code: 'few-copies'; readonly losses: number; readonly copies: number; readonly learners: number }
   | { readonly code: 'zone-needed'; readonly zone: ZoneStatus }
   | { readonly code: 'backup-silent' }
@@ -119,34 +130,37 @@ export type Problem =
 
 export type Reason = Verdict | Problem;
 
-/** `info`: worth knowing, or only the effect of another finding. */
+/** `info` marks a finding that is merely worth knowing, or is only the effect of another one. */
 export type Severity = 'error' | 'warning' | 'info';
 
 export interface Finding<R extends Reason = Problem> {
   readonly reason: R;
   readonly severity: Severity;
-  /** The one to look at, if one is to blame. */
+  /** The member that causes the problem, if a single one does. */
   readonly member?: Who | undefined;
-  /** How long it has lasted, if a member knows. */
+  /** How long the problem has lasted, if a member reports that. */
   readonly forMs?: number | undefined;
-  /** The name of each store by its log, for a reason that names logs. */
+  /** Store names by log name, for describing a reason that names logs. */
   readonly storeNames?: ReadonlyMap<string, string> | undefined;
 }
 
-/** A learner lags if it lacks what was chosen this long ago. */
+/** A learner counts as lagging if it lacks slots that were chosen this long ago. */
 export const LAG_MS = 3 * DEFAULT_TIMING.tickMs;
 
 interface Policy {
   readonly severity: Severity;
-  /** It is named in the first line of `synodctl status`, which is then no plain OK. */
+  /** The problem is named in the first line of `synodctl status`, which is then not a plain OK. */
   readonly isInSummary?: true;
-  /** A healthy cluster has it for a moment now and then. Whoever looks again and again shows it only after so long. */
+  /**
+   * A display that polls repeatedly shows the problem only once it has lasted this long, because healthy clusters have
+   * it briefly at times.
+   */
   readonly graceMs?: number;
 }
 
 const { tickMs } = DEFAULT_TIMING;
 
-/** Causes come before their effects. */
+/** How each problem is reported. The order of the entries is the order of display: causes before their effects. */
 export const POLICIES: Readonly<Record<Problem['code'], Policy>> = {
   'faults-injected': { severity: 'warning', isInSummary: true },
   'duplicate-id': { severity: 'error' },
@@ -161,7 +175,7 @@ export const POLICIES: Readonly<Record<Problem['code'], Policy>> = {
   'store-list-stopped': { severity: 'error', isInSummary: true },
   'log-unavailable': { severity: 'error', isInSummary: true, graceMs: 2 * tickMs },
   'log-stopped': { severity: 'error', isInSummary: true },
-  // A member that hangs looks partitioned until the request to it has run out of time.
+  // The grace period is needed because a hanging member looks partitioned until the request to it times out.
   partition: { severity: 'error', graceMs: UNHEARD_MS },
   'cannot-write': { severity: 'error', isInSummary: true },
   'log-refused': { severity: 'error', isInSummary: true, graceMs: tickMs },
@@ -196,7 +210,7 @@ export function finding(reason: Problem, member?: Who, forMs?: number): Finding 
   return { reason, severity: POLICIES[reason.code].severity, member, forMs };
 }
 
-/** The word with which `synodctl status` begins. Scripts rely on these. */
+/** The word that starts the output of `synodctl status`, for each verdict. Scripts rely on these. */
 export const STATUS_WORDS = {
   ok: 'OK',
   pending: 'UNKNOWN',

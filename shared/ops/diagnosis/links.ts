@@ -1,4 +1,6 @@
-/** Who hears whom, and whom a partition or a delay is to be blamed on. */
+/**
+ * Works out which members receive messages from which, and which member is the likely cause of a partition or delay.
+ */
 import { ROLES } from '../endpoints.ts';
 import { answering, isHeard, isSame, isUnreachable, linkOf, linksTo, ofRole, whoOf } from '../member.ts';
 import type { Member, Who } from '../member.ts';
@@ -8,18 +10,21 @@ import type { Finding } from './findings.ts';
 /** A link is slow if a round trip takes this long. */
 const SLOW_MS = 100;
 
-/** One direction between two members that talk to each other. */
+/** The state of one direction of the link between two members. */
 export interface Hearing {
   readonly from: Who;
   readonly to: Who;
-  /** `unknown`: `to` does not say. */
+  /** Whether `to` receives messages from `from`. `unknown`: `to` has not reported it. */
   readonly state: 'heard' | 'slow' | 'unheard' | 'unknown';
   readonly roundTripMs?: number | undefined;
-  /** Since the last message that arrived, if `unheard`. */
+  /** For an `unheard` link, the time since the last message arrived. */
   readonly forMs?: number | undefined;
 }
 
-/** Acceptors talk to one another only while one starts, or the configuration changes. */
+/**
+ * Whether two members exchange messages regularly. Acceptors contact each other only at a start or during a
+ * configuration change.
+ */
 export function talk(from: Who, to: Who): boolean {
   return !isSame(from, to) && (from.role !== 'acceptor' || to.role !== 'acceptor');
 }
@@ -38,21 +43,25 @@ function hearingOf(speaker: Member, hearer: Member): Hearing {
   const pair = { from: whoOf(speaker), to: whoOf(hearer) };
   if (typeof hearer.said === 'string') return { ...pair, state: 'unknown' };
   const back = linkAt(speaker, hearer);
-  // A learner keeps no record of proposers. If one gets its answers, the questions arrive.
+  // Learners do not track proposers, so use the reverse direction: if the proposer gets responses, its requests arrive.
   const isAsked = pair.from.role === 'proposer' && pair.to.role === 'learner';
   const link = isAsked ? back : linkAt(hearer, speaker);
-  // An acceptor lists only those that have a stream to it. One in another language may list nobody, and still answer.
+  // An acceptor lists only members with an open stream to it, so a missing entry means that messages do not arrive. The
+  // exception is an acceptor that is heard to respond: one implemented in another language may list nobody.
   const lacksStream = pair.to.role === 'acceptor' && back?.isHeard !== true && speaker.isPending !== true;
   if (link === undefined) return { ...pair, state: lacksStream ? 'unheard' : 'unknown' };
   if (!link.isHeard)
     return isAsked ? { ...pair, state: 'unknown' } : { ...pair, state: 'unheard', forMs: link.heardMsAgo };
   const us = link.roundTripUs ?? back?.roundTripUs;
-  // The last round trip says nothing of a link that has failed since.
+  // Omit the round-trip time if the reverse direction has failed, because the measurement is then stale.
   if (us === undefined || back?.isHeard === false) return { ...pair, state: 'heard' };
   return { ...pair, state: us >= SLOW_MS * 1_000 ? 'slow' : 'heard', roundTripMs: us / 1_000 };
 }
 
-/** `away`: members that are not heard for another reason. */
+/**
+ * Finds partitions and slow links. Links of the members in `away` are ignored, because those are silent for another
+ * reason.
+ */
 export function linkFindings(all: readonly Hearing[], away: readonly Who[]): Finding[] {
   const between = all.filter((hearing) => !away.some((member) => involves(hearing, member)));
   const partitions = blame(between.filter(({ state }) => state === 'unheard')).map(({ member, peers, hearings }) => {
@@ -70,7 +79,7 @@ export function linkFindings(all: readonly Hearing[], away: readonly Who[]): Fin
   return [...partitions, ...delays];
 }
 
-/** How long ago the last message arrived on any of these, if one tells. */
+/** Returns how long ago the last message arrived on any of these links, if that is reported. */
 export function lastHeard(hearings: readonly Hearing[]): number | undefined {
   const times = hearings.flatMap(({ forMs }) => forMs ?? []);
   return times.length === 0 ? undefined : Math.min(...times);
@@ -84,7 +93,10 @@ function distinct(all: readonly Who[]): Who[] {
   return [...new Map(all.map((each) => [`${each.role} ${each.id}`, each])).values()];
 }
 
-/** Few members that explain all these: again and again the one that is part of most. Of two, the one that does not hear. */
+/**
+ * Picks a few members that explain all these bad links, by repeatedly taking the member involved in the most. A tie
+ * goes to the receiving side.
+ */
 function blame(all: readonly Hearing[]): { member: Who; peers: Who[]; hearings: Hearing[] }[] {
   const [most] = distinct([...all.map(({ to }) => to), ...all.map(({ from }) => from)])
     .map((member) => ({ member, hearings: all.filter((each) => involves(each, member)) }))
@@ -94,7 +106,10 @@ function blame(all: readonly Hearing[]): { member: Who; peers: Who[]; hearings: 
   return [{ ...most, peers }, ...blame(all.filter((each) => !involves(each, most.member)))];
 }
 
-/** Links that fail and are in no hearing: those between acceptors, and those to members that were not asked. */
+/**
+ * Finds failed links that `hearingsOf` does not cover: those between acceptors, and those to members that were not
+ * polled.
+ */
 export function otherLinkFindings(members: readonly Member[]): Finding[] {
   return members.flatMap((member) => {
     const { said } = member;
@@ -112,7 +127,10 @@ export function otherLinkFindings(members: readonly Member[]): Finding[] {
   });
 }
 
-/** Whether one member does not hear another of its role. Of two processes with the hearer's id, one that hears is enough. */
+/**
+ * Whether `hearer` gets no messages from `other`, a member of the same role. If two processes have the id `hearer`, it
+ * is enough that one of them does.
+ */
 function misses(role: Who['role'], members: readonly Member[], hearer: number, other: number): boolean {
   const heard = answering(role, members).flatMap(({ id, said }) => {
     const link = id === hearer ? linkOf(said, role, other) : undefined;
@@ -126,7 +144,10 @@ export function areProposersPartitioned(members: readonly Member[]): boolean {
   return ids.some((hearer) => ids.some((other) => misses('proposer', members, hearer, other)));
 }
 
-/** Whether too few learners hear each other for acceptors to trim, or none. They compare only if messages go both ways. */
+/**
+ * Whether too few learners can exchange messages for the acceptors to trim, or no two can. Learners compare their logs
+ * only if messages flow both ways.
+ */
 export function areLearnersPartitioned(members: readonly Member[]): boolean {
   const learners = answering('learner', members);
   const fails = (a: number, b: number): boolean => misses('learner', members, a, b);

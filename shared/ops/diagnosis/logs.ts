@@ -1,4 +1,4 @@
-/** Who leads each log, whether it goes on, and which learners lag. */
+/** Determines each log's leader, whether the log makes progress, and which learners lag. */
 import { isProbeLog } from '../../base/limits.ts';
 import { isStoreLog } from '../../machine/stores.ts';
 import { groupOf, owns } from '../../membership/groups.ts';
@@ -14,14 +14,17 @@ import type { Voters } from './voters.ts';
 
 export type LogState =
   | 'led'
-  /** Nobody writes to it, so it needs no leader. */
+  /** Nobody writes to the log, so it needs no leader. */
   | 'idle'
   | 'fast-open'
-  /** Its leader has not answered yet. */
+  /** The log's leader has not responded to the poll yet. */
   | 'pending'
-  /** A proposer lists it and no learner does: it may have ended. */
+  /** A proposer lists the log but no learner does; it may have been ended. */
   | 'unlearned'
-  /** Its leader hears no learner. That stops the log only while the leader lacks the session table. */
+  /**
+   * The leader hears from no learner. That blocks the log only if the leader also lacks the session table
+   * (`no-session-table`).
+   */
   | 'no-learner'
   | 'no-session-table'
   | 'no-quorum'
@@ -32,29 +35,32 @@ export interface LogHealth {
   readonly row: LogRow;
   readonly state: LogState;
   readonly leader: number | null;
-  /** The slots below are chosen. */
+  /** The number of chosen slots: all slots below this one are chosen. */
   readonly chosen: number;
 }
 
-/** What earlier looks saw, by log. One look alone cannot tell lag from work in progress. */
+/** What earlier polls saw, by log. A single poll cannot tell lag from work in progress. */
 export interface Past {
   readonly leaders: ReadonlyMap<string, number>;
-  /** As of `LAG_MS` ago. */
+  /** The number of chosen slots `LAG_MS` ago. */
   readonly chosen: ReadonlyMap<string, number>;
-  /** Only learners know the names of stores, so these stand in while none answers. */
+  /** The last known store names. Only learners report them, so these are used while no learner responds. */
   readonly storeNames?: ReadonlyMap<string, string> | undefined;
 }
 
-/** What a proposer says of a log. */
+/** A proposer's status of one log, with the proposer's id. */
 type Claim = ProposerLog & { readonly id: number };
 
-/** A log that lacks a leader, and the proposer to look at. */
+/** Why a log has no leader, and which proposer the finding points to. */
 interface Vacancy {
   readonly code: 'leader-lost' | 'not-elected';
   readonly id: number;
 }
 
-/** `logsMax`: a member's list may be cut off after this many logs, except for those of stores. */
+/**
+ * Returns the health of each log, and the findings about leaders and lag. Only the first `logsMax` logs and those of
+ * stores are examined, because members' lists may be truncated there.
+ */
 export function examineLogs(
   members: readonly Member[],
   voters: Voters,
@@ -93,7 +99,7 @@ function leadOf(
   const named = row.state === 'led' ? row.leader : null;
   const last = ofRole('proposer', members).find(({ id }) => id === (named ?? before));
   if (last?.isPending === true) return { state: 'pending', leader: last.id };
-  // Acceptors go on naming a leader that is gone, so they are believed only if it cannot be asked.
+  // Acceptors keep naming a leader after it is gone, so trust them only if that proposer was not polled.
   const isAsked = last !== undefined && last.absent !== 'not asked';
   if (named !== null && (!isAsked || claims.some(({ leading }) => leading === Leading.LEADING_LEADS)))
     return { state: 'led', leader: named };
@@ -105,15 +111,18 @@ function leadOf(
   return { state: row.state === 'fast-open' ? 'fast-open' : 'idle', leader: null };
 }
 
-/** In an outage of the whole cluster, a log without a leader is not idle: it could not get one. */
+/**
+ * Derives a log's state from a cluster-wide outage. A log without a leader is then not idle, because it could not elect
+ * one.
+ */
 function explainByVerdict({ row, state, leader }: LogHealth, verdict: Verdict): LogState | undefined {
   if (isQuorumLost(verdict)) return 'no-quorum';
-  // A store is written only through learners, whatever its leader has.
+  // Stores are written only through learners, so a store's log is blocked even if its leader has the session table.
   if (verdict.code === 'no-learner' && (leader === null || isStoreLog(row.log))) return 'no-session-table';
   return verdict.code === 'no-proposer' && state !== 'led' ? 'no-leader' : undefined;
 }
 
-/** Why a log does not go on, whatever its leader says. */
+/** Returns what blocks a log even though its leader may report no problem. */
 function obstacleOf(
   { row, state, leader: id, chosen }: LogHealth,
   claims: readonly Claim[],
@@ -134,7 +143,7 @@ function lagFindings(logs: readonly LogHealth[], members: readonly Member[], pas
   return answering('learner', members).flatMap(({ id, said: { status } }) => {
     const late = logs
       .filter(({ row }) => owns(status.members, groupOf(status), row.log))
-      // A log that no learner has may have ended.
+      // Skip a log that no learner lists, since it may have been ended.
       .filter(({ row }) => (row.applied[id] ?? Infinity) < (past.chosen.get(row.log) ?? 0))
       .map(({ row, chosen }) => ({ log: row.log, slots: chosen - (row.applied[id] ?? 0) }))
       .sort((a, b) => b.slots - a.slots);

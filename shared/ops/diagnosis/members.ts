@@ -1,4 +1,4 @@
-/** What is wrong with a single member, by its own word or because it does not answer. */
+/** Finds the problems of a single member, from its own status or its failure to respond. */
 import { DEFAULT_TIMING } from '../../base/timing.ts';
 import { STORES_LOG } from '../../machine/machines.ts';
 import { isRefusal } from '../../membership/refusals.ts';
@@ -9,9 +9,9 @@ import { unservedBy } from './verdict.ts';
 import { refusedLogs } from './voters.ts';
 import type { Voters } from './voters.ts';
 
-/** A disk is slow if a sync takes this long. */
+/** A disk counts as slow if an fsync takes at least this long. */
 const SLOW_SYNC_MS = 100;
-/** Of `journal.bytes.max`. */
+/** The fraction of `journal.bytes.max` at which a journal counts as nearly full. */
 export const NEARLY_FULL = 0.8;
 
 export function* problemsOf(member: Member, voters: Voters): Generator<Problem> {
@@ -22,7 +22,7 @@ export function* problemsOf(member: Member, voters: Voters): Generator<Problem> 
   }
   if (said.role === 'acceptor') {
     const isEmpty = isRefusal(said.status.refusal, 'empty-disk', 'all-disks-empty');
-    // Nothing else matters until it has its disk.
+    // Report nothing else for an acceptor whose disk is lost or empty.
     if (standby === 'lost' || isEmpty) {
       yield { code: standby === 'lost' ? 'disk-lost' : 'disk-empty', why: whyNotReady(said) };
       return;
@@ -32,7 +32,7 @@ export function* problemsOf(member: Member, voters: Voters): Generator<Problem> 
     yield* said.role === 'learner' ? ofLearner(said) : ofProposer(said);
     const heard = heardBy(said, 'acceptor');
     const proposer = voters.proposers.find((each) => each.said === said);
-    // With a flexible quorum, it may have enough acceptors to go on, but too few to be elected or to read.
+    // With flexible quorums, a member may reach enough acceptors for phase 2, but too few for an election or a read.
     if (voters.canChoose(heard) && !voters.canElect(heard)) yield { code: 'lacks-quorum', phase: 1 };
     else if (proposer !== undefined && voters.canChoose(voters.up) && !voters.canChoose(proposer.reached))
       yield { code: 'lacks-quorum', phase: 2 };
@@ -40,11 +40,11 @@ export function* problemsOf(member: Member, voters: Voters): Generator<Problem> 
   if (!isReady(said)) yield { code: 'not-ready', why: whyNotReady(said) };
 }
 
-/** In its own words; empty if it is ready. */
+/** Returns the member's own explanation of why it is not ready, or '' if it is ready. */
 export function whyNotReady(said: Said): string {
   const { notReady = [], failedChecks = [] } = said.status.process ?? {};
   if (said.role !== 'acceptor' || said.status.speaks) return notReady.join('; ');
-  // These checks say the same again, cut short.
+  // Leave out the checks `member` and `disk`, which only repeat `silentBecause` in shorter form.
   return [
     said.status.silentBecause,
     ...notReady.filter((_, at) => !['member', 'disk'].includes(failedChecks[at] ?? '')),
@@ -55,7 +55,7 @@ function* ofAcceptor(said: SaidBy<'acceptor'>): Generator<Problem> {
   const { journal, speaks } = said.status;
   if (journal === undefined) return;
   const { hasRoom, bytes, bytesMax, syncUs = 0 } = journal;
-  // A journal without room that may still grow has found no place to do so.
+  // If the journal has no room although it is below its limit, the disk is what keeps it from growing.
   if (!hasRoom) yield bytes >= bytesMax ? { code: 'journal-full', bytesMax } : { code: 'disk-full' };
   else if (bytesMax > 0 && bytes >= NEARLY_FULL * bytesMax) yield { code: 'journal-filling' };
   const logs = refusedLogs(said);
@@ -74,7 +74,7 @@ function* ofProposer({ logs: all }: SaidBy<'proposer'>): Generator<Problem> {
 function* ofLearner(said: SaidBy<'learner'>): Generator<Problem> {
   const { stopped, stoppedLogs, lost, stalled, stores, lacksProposer } = said.status;
   const logs = stopped.map(({ log }) => log);
-  // Without the list it serves only the default store, however healthy the logs of the others are.
+  // Without the list of stores, the learner serves only the default store, even if the other stores' logs are healthy.
   if ([...lost, ...logs].includes(STORES_LOG)) yield { code: 'store-list-stopped' };
   if (stopped[0] !== undefined) yield { code: 'log-stopped', logs, count: stoppedLogs, why: stopped[0].reason };
   const incomplete = [...new Set(unservedBy(said))].filter((log) => !logs.includes(log));

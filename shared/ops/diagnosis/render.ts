@@ -1,4 +1,4 @@
-/** Findings in words: what is wrong, and what to do about it. */
+/** Turns findings into text: what is wrong, and what to do about it. */
 import { MACHINE_LOG_PREFIX } from '../../machine/machines.ts';
 import { joinTexts, listText, logName, msText, nameOf, roleName, text, verbatim } from '../language.ts';
 import type { Language, Text } from '../language.ts';
@@ -14,20 +14,20 @@ export interface Words {
   readonly label: string;
   /** What is wrong: a clause that names the member, and has no full stop. */
   readonly title: string;
-  /** Whole sentences: what follows from it, and what to do. May be empty. */
+  /** Whole sentences on the consequences and the remedy. May be empty. */
   readonly advice: string;
-  /** What a member or the system said itself, which is English in both languages. May be empty. */
+  /** The original message from a member or the operating system, which is always in English. May be empty. */
   readonly quote: string;
 }
 
-/** For a start that has made the data directories of learners anew. */
+/** Advice for after a start that has recreated the learners' data directories. */
 export const KEEP_FOLDERS =
   "If a learner's folder was moved away, keep it: it may have the only copy. Keep the folder that has taken its place, too: it has what is written from now on";
 
 type Rendered = Pick<Finding<Reason>, 'reason' | 'member' | 'storeNames'>;
 
 export function render({ reason, member, storeNames }: Rendered, language: Language): Words {
-  // The compiler cannot see that the entry of a code takes the reason of that code.
+  // The cast is needed because TypeScript cannot tell that each entry accepts the reason with its own code.
   const entry = (WORDS as Record<Reason['code'], unknown>)[reason.code] as Entry<Reason>;
   const nameLogs: NameLogs = (logs, count = logs.length) => describeLogs(logs[0] ?? '', count, storeNames);
   const [label, title, advice] = entry(reason, member === undefined ? verbatim('') : nameOf(member), nameLogs);
@@ -40,7 +40,7 @@ export function render({ reason, member, storeNames }: Rendered, language: Langu
   };
 }
 
-/** One line in English: the title, the member's own words, and the advice. */
+/** Formats a finding as one English line: the title, the member's message, any `causes`, and the advice. */
 export function lineOf(finding: Rendered, ...causes: readonly string[]): string {
   const { title, quote, advice } = render(finding, 'en');
   const what = [quote === '' ? title : `${title}: ${quote}`, ...causes].join('; ');
@@ -53,7 +53,7 @@ const CHECK_BACKUP = text(
 
 const SUMMARY_FINDINGS_MAX = 5;
 
-/** The first line of `synodctl status`, and the word with which it begins. */
+/** Returns the first line of `synodctl status`, and the status word that starts it. */
 export function summaryOf({ access, verdict, findings }: Diagnosis): {
   readonly code: string;
   readonly summary: string;
@@ -75,7 +75,7 @@ export function summaryOf({ access, verdict, findings }: Diagnosis): {
   return { code: 'SAME ID', summary: `SAME ID: ${lineOf(duplicate)} ${summary}` };
 }
 
-/** `1 of 3 acceptors can vote, and it takes 2` */
+/** Describes the vote count, such as `1 of 3 acceptors can vote, and it takes 2`. */
 export function votesText({ voting, acceptors, needed }: Votes, isQuorum: boolean): Text {
   const takes =
     needed === null
@@ -86,7 +86,10 @@ export function votesText({ voting, acceptors, needed }: Votes, isQuorum: boolea
   return text('{voting} of {acceptors} acceptors can vote, and {takes}', { voting, acceptors, takes });
 }
 
-/** `log orders`, `log orders and 2 more`, `store shop`. Commands take the name of a store's log, so that is given too. */
+/**
+ * Names logs: `log orders`, or `log orders and 2 more`. A store is shown with both its name and its log's name, because
+ * commands take the latter.
+ */
 function describeLogs(first: string, count: number, storeNames: Rendered['storeNames']): Text {
   const [name, store] = [logName(first), storeNames?.get(first)];
   const log = store === undefined ? text('log {name}', { name }) : text('store {store} (log {name})', { store, name });
@@ -186,7 +189,7 @@ const WORDS: { readonly [R in Reason as R['code']]: Entry<R> } = {
     ];
   },
   'values-missing': ({ logs, isCut, holders }, _, nameLogs) => {
-    // The log of a state machine is named, because the remedy depends on it.
+    // Prefer to name a state machine's log, because the remedy differs for those.
     const affected = nameLogs([logs.find((log) => log.startsWith(MACHINE_LOG_PREFIX)) ?? logs[0] ?? ''], logs.length);
     const whom = holders.length === 0 ? text('a learner that had them') : nameOf(...holders);
     return [

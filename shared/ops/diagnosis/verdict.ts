@@ -1,4 +1,6 @@
-/** Whether every log and store can be written now. The first obstacle on the way of a proposal is the verdict. */
+/**
+ * Decides whether every log and store can be written now. The verdict is the first obstacle that a proposal would meet.
+ */
 import { isProbeLog, LIMITS } from '../../base/limits.ts';
 import { NoAnswer } from '../../host/discovery/directory.ts';
 import { groupOf, owns } from '../../membership/groups.ts';
@@ -12,10 +14,10 @@ import type { Verdict } from './findings.ts';
 import { refusedLogs, without } from './voters.ts';
 import type { Proposer, Voters } from './voters.ts';
 
-/** `canDecide` is null if the members that answer do not tell. */
+/** `canDecide` is null if the responses do not show whether values can be chosen. */
 type Judgment = readonly [canDecide: boolean | null, verdict: Verdict];
 
-/** `notFound`: why the name of a role led to no member. */
+/** Returns the verdict. `notFound` has the error for each role whose DNS name gave no member. */
 export function judge(members: readonly Member[], voters: Voters, notFound: ReadonlyMap<RoleName, Error>): Judgment {
   const basis = basisOf(members, voters);
   if (basis !== undefined) return basis;
@@ -23,12 +25,12 @@ export function judge(members: readonly Member[], voters: Voters, notFound: Read
   const [canDecide, { code }] = judgment;
   const lacking = code === 'no-proposer' ? 'proposer' : code === 'no-learner' ? 'learner' : undefined;
   if (lacking !== undefined && isAnotherHeard(lacking, members)) return tooFewAsked(lacking);
-  // Acceptors that nobody has asked or heard were counted as voters, so a "yes" may be wrong.
+  // Acceptors whose state is unknown were counted as voters, so a positive verdict could be wrong.
   if (canDecide !== false && unknownAcceptors(members).length > 0) return tooFewAsked('acceptor');
   return (canDecide === true ? lookedForInVain(members, notFound) : undefined) ?? judgment;
 }
 
-/** The answers must be there, and be of one cluster with one quorum system. */
+/** Checks the preconditions of a verdict: members have responded, and agree on the cluster id and the quorum system. */
 function basisOf(members: readonly Member[], voters: Voters): Judgment | undefined {
   const pending = members.filter(({ isPending }) => isPending).map(whoOf);
   if (pending.length > 0) return [null, { code: 'pending', members: pending }];
@@ -44,7 +46,7 @@ function basisOf(members: readonly Member[], voters: Voters): Judgment | undefin
   return voters.quorum === undefined ? [null, { code: 'quorum-unknown' }] : undefined;
 }
 
-/** Phase 2: a proposer must reach a quorum that has room. */
+/** Checks phase 2: some proposer must reach a quorum of acceptors that have room for new votes. */
 function choosing(members: readonly Member[], voters: Voters): Judgment | undefined {
   const { up, full, proposers } = voters;
   const isCutOff = proposers.length > 0 && connected(voters).length === 0;
@@ -57,29 +59,33 @@ function choosing(members: readonly Member[], voters: Voters): Judgment | undefi
   return isCutOff ? tooFewAsked('proposer') : undefined;
 }
 
-/** Phase 1: with a flexible quorum, a log that has a leader may go on while nobody can be elected. */
+/**
+ * Checks phase 1. With flexible quorums, logs that have a leader may keep working while no new leader can be elected.
+ */
 function electing(members: readonly Member[], voters: Voters): Judgment | undefined {
   const isReached = !areAllProposersAsked(members) || voters.proposers.some(({ reached }) => voters.canElect(reached));
   if (voters.canElect(voters.up) && isReached) return undefined;
   if (answering('proposer', members).every(({ said }) => said.status.led === 0)) return [false, { code: 'no-leaders' }];
-  // No learner can hear a phase-1 quorum now, but one that runs still sends session tables.
+  // Require only that a learner runs: none can reach a phase-1 quorum now, but it can still send session tables.
   if (noneIs('learner', members, () => true)) return withoutLearner(voters);
   const outage = findPartialOutage(members, voters);
   return outage === undefined ? [true, { code: 'no-elections' }] : [false, outage];
 }
 
-/** Enough acceptors can vote. What is left to go wrong is with proposers, learners and single logs. */
+/** Checks proposers, learners and individual logs, given that enough acceptors can vote. */
 function serving(members: readonly Member[], voters: Voters): Judgment {
   const areAll = areAllProposersAsked(members);
-  // Heartbeats may get through while votes do not. A proposer finds that out with its probes.
+  // Heartbeats may get through while votes do not. A proposer detects that with its probe proposals.
   if (noneIs('proposer', members, (said) => !failsCheck(said, 'acceptors')))
     return areAll ? [false, { code: 'no-votes' }] : tooFewAsked('proposer');
-  // A learner that is not ready, because its disk is full for example, still gives what it has.
+  // Do not require readiness: a learner that is not ready, for example because its disk is full, still serves what it
+  // has.
   if (noneIs('learner', members, (said) => voters.canElect(heardBy(said, 'acceptor')))) return withoutLearner(voters);
   const isNoneReady = noneIs('proposer', members, isReady);
   const missing = missingValues(members);
   if (missing !== undefined) return [false, missing];
-  // Each of the checks before may have been passed by another proposer.
+  // Each earlier check may have been passed by a different proposer, so require one that reaches both a quorum and a
+  // learner.
   if (isNoneReady || (areAll && !connected(voters).some((each) => hasCurrentLearner(each, members))))
     return [null, { code: 'no-proposer-ready' }];
   const outage = findPartialOutage(members, voters);
@@ -102,7 +108,7 @@ function findStoreOutage(members: readonly Member[], voters: Voters): Verdict | 
   const areAllKnown = learners.length > 0 && !mayAnotherLearnerRun(members);
   if (areAllKnown && learners.every((said) => failsCheck(said, 'disk') || said.status.lacksProposer))
     return { code: 'learners-blocked' };
-  // A learner that is cut off from the acceptors keeps an alarm that has been ended since.
+  // Ignore learners that are cut off from the acceptors, because they may still show an alarm that has been cleared.
   const current = learners.filter((said) => voters.canChoose(heardBy(said, 'acceptor')));
   const full = current.flatMap(({ status }) => status.stores).filter(({ isFull }) => isFull);
   if (full.length > 0) return { code: 'stores-full', stores: [...new Set(full.map(({ name }) => name))].sort() };
@@ -114,7 +120,10 @@ function findStoreOutage(members: readonly Member[], voters: Voters): Verdict | 
   return areAllKnown && unserved.length > 0 ? { code: 'stores-unserved', stores: unserved.sort() } : undefined;
 }
 
-/** The logs that no running learner serves or applies, and those that a proposer has stopped and no other one leads. */
+/**
+ * Returns the logs that no running learner serves or applies, and those that a proposer has stopped and no other
+ * proposer leads.
+ */
 function stoppedLogs(members: readonly Member[]): string[] {
   const learners = answering('learner', members).map(({ said }) => said);
   const unserved = mayAnotherLearnerRun(members)
@@ -127,7 +136,10 @@ function stoppedLogs(members: readonly Member[]): string[] {
   return [...new Set([...unserved, ...unled])].filter((log) => !isProbeLog(log)).sort();
 }
 
-/** Whether a learner that did not answer here may be running, because nobody asked it or another learner hears it. */
+/**
+ * Whether a learner without a response may be running anyway, because it was not polled or another learner hears from
+ * it.
+ */
 function mayAnotherLearnerRun(members: readonly Member[]): boolean {
   const heard = answering('learner', members).flatMap(({ said }) => heardBy(said, 'learner'));
   return ofRole('learner', members).some(
@@ -135,7 +147,10 @@ function mayAnotherLearnerRun(members: readonly Member[]): boolean {
   );
 }
 
-/** A role that was looked for in vain, and that no other member tells of, must not pass for one that was not asked. */
+/**
+ * Reports a role whose DNS lookup found nothing and that no other member knows of. Otherwise it would look as if that
+ * role had simply not been polled.
+ */
 function lookedForInVain(members: readonly Member[], notFound: ReadonlyMap<RoleName, Error>): Judgment | undefined {
   for (const role of ['proposer', 'learner'] as const) {
     const failure = notFound.get(role);
@@ -148,7 +163,10 @@ function lookedForInVain(members: readonly Member[], notFound: ReadonlyMap<RoleN
   return undefined;
 }
 
-/** No store can be written without a learner. A leader takes values only if a learner has sent it the log's session table. */
+/**
+ * Builds the verdict for a cluster without a learner. No store can be written, and a leader accepts values only for
+ * logs whose session table it already has.
+ */
 function withoutLearner(voters: Voters): Judgment {
   let [led, writable] = [0, 0];
   for (const { said } of connected(voters)) {
@@ -158,14 +176,15 @@ function withoutLearner(voters: Voters): Judgment {
   return [false, { code: 'no-learner', led, writable }];
 }
 
-/** The logs that no learner that answers can serve, because it lacks what acceptors have dropped. */
+/** Finds the logs that no reachable learner can serve, because each lacks values that the acceptors have dropped. */
 export function missingValues(members: readonly Member[]): Extract<Verdict, { code: 'values-missing' }> | undefined {
   const answers = answering('learner', members).map(({ said }) => said);
   const away = ofRole('learner', members).filter(({ said }) => typeof said === 'string');
   if (mayAnotherLearnerRun(members)) return undefined;
   const statuses = answers.map(({ status }) => status);
   const lost = new Set(away.length > 0 ? [] : statuses.flatMap((each) => each.lost));
-  // A learner that has only stopped a log may have all of it, unless another one has found that it cannot give it.
+  // A learner that has merely stopped a log may still have all its values. Count that log only if another learner
+  // reports it as lost.
   const logs = commonToHolders(answers, ({ status }) => [
     ...status.lost,
     ...status.lacking,
@@ -176,12 +195,18 @@ export function missingValues(members: readonly Member[]): Extract<Verdict, { co
   return { code: 'values-missing', logs, isCut, holders: away.map(whoOf) };
 }
 
-/** Each list of a status is cut off by itself, so `lost` may name logs that `lacking` leaves out. */
+/**
+ * Returns the logs that a learner does not serve. Each list in its status is truncated separately, so `lost` may name
+ * logs that `lacking` omits.
+ */
 export function unservedBy({ status }: SaidBy<'learner'>): string[] {
   return [...status.lost, ...status.lacking, ...status.stopped.map(({ log }) => log)];
 }
 
-/** The logs that each learner which holds them has in its list. The learners of other groups say nothing of a store. */
+/**
+ * Returns the logs that `listOf` gives for every learner responsible for them. Learners of other groups do not hold a
+ * store, so they are ignored for it.
+ */
 function commonToHolders(
   learners: readonly SaidBy<'learner'>[],
   listOf: (said: SaidBy<'learner'>) => readonly string[],
@@ -192,13 +217,16 @@ function commonToHolders(
   );
 }
 
-/** What is in every list. */
+/** Returns the items that are in every list. */
 export function common(lists: readonly (readonly string[])[]): string[] {
   const [first = [], ...rest] = lists.map((list) => new Set(list));
   return [...first].filter((each) => rest.every((set) => set.has(each)));
 }
 
-/** A learner that hears no acceptor may have no session table that is recent enough. */
+/**
+ * Whether the proposer hears from a learner that is in contact with an acceptor. A learner that is not may have only an
+ * outdated session table.
+ */
 function hasCurrentLearner({ said, lacksLearner }: Proposer, members: readonly Member[]): boolean {
   const heard = heardBy(said, 'learner');
   const deaf = answering('learner', members).filter((each) => heardBy(each.said, 'acceptor').length === 0);
@@ -209,7 +237,7 @@ function connected(voters: Voters): Proposer[] {
   return voters.proposers.filter(({ reached }) => voters.canChoose(reached));
 }
 
-/** Whether the role was asked for, and each of its members is unreachable or fails the test. */
+/** Whether the role has polled members, and each of them is unreachable or fails the test. */
 function noneIs(role: RoleName, members: readonly Member[], test: (said: Said) => boolean): boolean {
   const all = ofRole(role, members);
   return (
@@ -217,7 +245,7 @@ function noneIs(role: RoleName, members: readonly Member[], test: (said: Said) =
   );
 }
 
-/** Whether a proposer answers, and no other one is known to run without having been asked. */
+/** Whether at least one proposer responded, and no proposer is known to run without having been polled. */
 function areAllProposersAsked(members: readonly Member[]): boolean {
   return (
     answering('proposer', members).length > 0 &&

@@ -1,4 +1,4 @@
-/** Which acceptors can vote now, for each proposer, and whether that is a quorum. */
+/** Determines which acceptors can currently vote for each proposer, and whether they form a quorum. */
 import { hasBothQuorums, idsOf } from '../../membership/configuration.ts';
 import { bitCount } from '../../paxos/quorum/quorum.ts';
 import type { QuorumSystem } from '../../paxos/quorum/quorum.ts';
@@ -9,31 +9,34 @@ import { answering, failsCheck, heardBy, isHeard, linkOf, linksTo, ofRole } from
 import type { Member, Said, SaidBy } from '../member.ts';
 import type { Votes } from './findings.ts';
 
-/** A proposer that answers. */
+/** A proposer that responded to the poll. */
 export interface Proposer {
   readonly id: number;
   readonly said: SaidBy<'proposer'>;
-  /** The acceptors that it hears, and that hear it. */
+  /** The acceptors that exchange messages with this proposer in both directions. */
   readonly reached: readonly number[];
-  /** Those of them that can vote. */
+  /** The acceptors in `reached` that can vote. */
   readonly voting: readonly number[];
-  /** It hears no learner, so it cannot begin to lead a log. */
+  /** True if the proposer hears from no learner, so that it cannot become a log's leader. */
   readonly lacksLearner: boolean;
 }
 
 export class Voters {
-  /** Of all acceptors, in order. */
+  /** The ids of all acceptors, ascending. */
   readonly ids: readonly number[];
-  /** The values of the setting `quorum` that are in force. More than one is an error. */
+  /** The distinct values of the setting `quorum` that members use. More than one is an error. */
   readonly settings: readonly string[];
-  /** Undefined: the members do not tell, or differ. */
+  /** Undefined if the members report no quorum system, or different ones. */
   readonly quorum: QuorumSystem | undefined;
-  /** The acceptors that take part, or may: some were perhaps not asked. */
+  /** The acceptors that take part in consensus. Those that were not polled are assumed to. */
   readonly up: readonly number[];
-  /** Those of them that vote in no new slot. */
+  /** The acceptors in `up` whose journals have no room, so that they vote in no new slot. */
   readonly full: readonly number[];
   readonly proposers: readonly Proposer[];
-  /** The acceptors that are known to be able to vote for the proposer that is best off, if any answers. */
+  /**
+   * The acceptors known to be able to vote for the best-connected proposer. If no proposer responded, all that are
+   * known to be able to vote.
+   */
   readonly voting: readonly number[];
   readonly #members: readonly Member[];
 
@@ -41,9 +44,9 @@ export class Voters {
     const members = all.filter(({ standby }) => standby !== 'unlisted');
     const answers = members.flatMap(({ said }) => (typeof said === 'string' ? [] : said));
     const asked = ofRole('acceptor', members);
-    // R17: members that have not heard of a change yet follow it by themselves.
+    // R17: use the latest configuration, since members that have not seen it yet will switch to it on their own.
     const later = laterOf(all);
-    // Where no acceptor was asked, what the others hear has to do.
+    // If no acceptor was polled, rely on what the other members report about them.
     const known = asked.length > 0 ? asked : answers.flatMap((said) => linksTo('acceptor', said));
     const up =
       asked.length > 0
@@ -74,7 +77,7 @@ export class Voters {
     return this.quorum?.isPhase1(maskOf(this.ids, some)) ?? false;
   }
 
-  /** A reconfiguration needs no proposer. */
+  /** Whether enough acceptors are up for a configuration change, which needs no proposer. */
   get canReconfigure(): boolean {
     return this.quorum !== undefined && hasBothQuorums(this.quorum, maskOf(this.ids, this.up));
   }
@@ -89,13 +92,16 @@ export class Voters {
     return { ...counts, needed: isBySize ? fewest : null };
   }
 
-  /** Whether acceptors refuse a log, and the rest of `voting` are no quorum. */
+  /** Whether some acceptors refuse new values for this log, and the rest of `voting` do not form a quorum. */
   lacksRoom(log: string, voting = this.voting): boolean {
     const refusing = this.#members.filter(({ said }) => refusedLogs(said).includes(log)).map(({ id }) => id);
     return refusing.length > 0 && !this.canChoose(without(voting, refusing));
   }
 
-  /** Where members differ in cluster or quorum system: whether some that agree may have a proposer and a quorum. */
+  /**
+   * For members that disagree on the cluster id or quorum system: whether some group that agrees may still have a
+   * proposer and a quorum.
+   */
   get hasWorkingSide(): boolean {
     const members = this.#members;
     const setting = (said: Said): string => (this.settings.length > 1 ? settingOf(said) : this.settings.join());
@@ -114,13 +120,13 @@ export class Voters {
     });
   }
 
-  /** Undefined where the setting does not fit the acceptors that are known. */
+  /** Parses a quorum setting. Returns undefined if it is empty or does not fit the known acceptors. */
   #system(setting: string): QuorumSystem | undefined {
     return setting === '' ? undefined : unlessMalformed(() => quorumSystem(setting, this.ids));
   }
 }
 
-/** Positions in the list of all ids, as quorum systems take them. */
+/** Converts acceptor ids to the bit mask that quorum systems take: bit i stands for `ids[i]`. */
 export function maskOf(ids: readonly number[], some: readonly number[]): number {
   return ids.reduce((mask, id, at) => (some.includes(id) ? mask | (1 << at) : mask), 0);
 }
@@ -141,13 +147,13 @@ function proposerOf(
   able: readonly number[],
   members: readonly Member[],
 ): Proposer {
-  // An acceptor is taken to hear it unless it says otherwise.
+  // Assume that an acceptor receives the proposer's messages unless it reports otherwise.
   const deaf = answering('acceptor', members).flatMap((acceptor) => {
     const link = linkOf(acceptor.said, 'proposer', id);
     return link === undefined || isHeard(acceptor.said, link) ? [] : acceptor.id;
   });
   const reached = without(heardBy(said, 'acceptor'), deaf);
-  // Where learners are found by DNS, it may know none.
+  // A proposer that finds learners by DNS may know of none, so fall back on its readiness check.
   const lacksLearner =
     linksTo('learner', said).length === 0 ? failsCheck(said, 'learners') : heardBy(said, 'learner').length === 0;
   return { id, said, reached, voting: able.filter((each) => reached.includes(each)), lacksLearner };

@@ -1,4 +1,7 @@
-/** Which zones the cluster could lose now. The acceptors judge that, so that `status`, the console and the alert agree. */
+/**
+ * Reports which zones the cluster could lose now. The acceptors compute this, so that `status`, the console and the
+ * alert agree.
+ */
 import { MEMBER_ROLES, NO_MEMBERS } from '../../membership/member-list.ts';
 import type { ClusterMembers, MemberName } from '../../membership/member-list.ts';
 import { listZones } from '../../membership/zones.ts';
@@ -9,7 +12,10 @@ import type { Text } from '../language.ts';
 import { answering, heardBy } from '../member.ts';
 import type { Member } from '../member.ts';
 
-/** With fewer zones than this, one of them always has half of the acceptors, and nobody expects to survive its loss. */
+/**
+ * With fewer zones than this, one zone always has at least half of the acceptors, so nobody expects to survive its
+ * loss.
+ */
 const ZONES_FOR_SURVIVAL = 3;
 
 const RISKS: Readonly<Record<string, Text>> = {
@@ -19,14 +25,17 @@ const RISKS: Readonly<Record<string, Text>> = {
   data: text('only its learners hold some values'),
 };
 
-/** The newest list of members that an acceptor shows; undefined if none is chosen. */
+/** Returns the newest list of members that any acceptor reports, or undefined if none has been chosen. */
 export function findList(members: readonly Member[]): ClusterMembers | undefined {
   const lists = answering('acceptor', members).flatMap(({ said }) => said.status.members ?? []);
   const newest = lists.sort((a, b) => b.number - a.number)[0];
   return newest === undefined || newest.number === 0 ? undefined : readMembers(newest);
 }
 
-/** An acceptor that is cut off from some members sees too many risks, so the one that hears the most is believed. */
+/**
+ * Returns the zone report of the best-connected acceptor, because one that is cut off from some members sees too many
+ * risks.
+ */
 export function findZones(members: readonly Member[]): readonly ZoneStatus[] {
   const reports = answering('acceptor', members).map(({ said }) => ({
     zones: said.status.zones,
@@ -35,7 +44,7 @@ export function findZones(members: readonly Member[]): readonly ZoneStatus[] {
   return reports.filter(({ zones }) => zones.length > 0).sort((a, b) => b.heard - a.heard)[0]?.zones ?? [];
 }
 
-/** The zones of which no member answers or is heard by another. */
+/** Returns the zones in which no member responds or is heard by another member. */
 export function listDownZones(members: readonly Member[], list: ClusterMembers | undefined): string[] {
   const said = MEMBER_ROLES.flatMap((role) => answering(role, members));
   const isUp = ({ role, id }: MemberName): boolean =>
@@ -51,12 +60,14 @@ export function describeDownZone(zone: string): Text {
   );
 }
 
-/** The zones that may not fail, in a cluster that has enough zones to lose any one. */
+/**
+ * Returns the zones whose loss the cluster would not survive. Empty if it has too few zones for that to be expected.
+ */
 export function listNeededZones(zones: readonly ZoneStatus[]): ZoneStatus[] {
   return zones.length < ZONES_FOR_SURVIVAL ? [] : zones.filter(({ risk }) => risk !== '');
 }
 
-/** `zone east may not fail: no quorum would be left` */
+/** Describes one zone, such as `zone east may not fail: no quorum would be left`. */
 export function describeZone({ name, risk }: ZoneStatus): Text {
   if (risk === '') return text('zone {name} may fail', { name });
   const why = RISKS[risk] ?? verbatim(risk);

@@ -1,4 +1,4 @@
-/** Who changed which keys of a store, and when, as far as its history still has that. */
+/** Looks up who changed which keys of a store and when, as far back as the store's history goes. */
 import { CHANGES_MAX, REVISIONS_MAX } from '../../kv/changes-limits.ts';
 import { SynodError } from '../../base/errors.ts';
 import type { StoreClient } from '../../client/store/client.ts';
@@ -7,15 +7,15 @@ import type { Change, ChangesResponse } from '../../wire/gen-store/synod/store/v
 import { KVService, RangeRequest } from '../../wire/gen-store/etcd/rpc.ts';
 
 export interface Author {
-  /** Milliseconds since 1970. */
+  /** Unix time in milliseconds. */
   readonly unixMs: number;
-  /** It is empty while login is off, and for the end of a lease. */
+  /** The user who made the change. Empty if authentication was off, and for deletions by an ending lease. */
   readonly user: string;
 }
 
 export interface Revision extends Author {
   readonly revision: number;
-  /** Those that the caller may read, in the order in which they were made. */
+  /** The changes that the caller may read, in the order in which they were made. */
   readonly changes: readonly Change[];
 }
 
@@ -27,7 +27,10 @@ function isEtcd(error: unknown): boolean {
   return error instanceof SynodError && error.code === 'UNIMPLEMENTED';
 }
 
-/** Undefined if the revision is compacted or was imported, or if the store is an etcd. */
+/**
+ * Returns who wrote a revision and when. Undefined if the revision is compacted or was imported, or if the server is
+ * etcd.
+ */
 export async function findAuthor(client: StoreClient, revision: bigint): Promise<Author | undefined> {
   try {
     const [change] = (await ask(client, { first: revision, last: revision, limit: 1 })).changes;
@@ -45,7 +48,7 @@ async function* revisionsBackwards(
   client: StoreClient,
   signal: AbortSignal,
 ): AsyncGenerator<Revision, number, undefined> {
-  // A learner answers for changes with what it has applied, so a linearizable read first makes it catch up.
+  // A learner answers Changes from what it has applied, so make a linearizable read first to bring it up to date.
   const barrier = RangeRequest.create({ key: Uint8Array.of(0), countOnly: true });
   await client.call(KVService.range, barrier, { repeatable: true }).catch((error: unknown) => {
     if (!(error instanceof SynodError) || error.code !== 'PERMISSION_DENIED') throw error;
@@ -58,7 +61,7 @@ async function* revisionsBackwards(
         : error;
     });
     const groups = [...Map.groupBy(answer.changes, ({ revision }) => revision)];
-    // The oldest revision of a full page may be incomplete, so the next page has it again.
+    // The oldest revision of a full page may be incomplete, so drop it here and fetch it again with the next page.
     if (answer.more && groups.length > 1) groups.pop();
     for (const [revision, changes] of groups) {
       const { unixMs, user } = changes[0] as Change;
@@ -71,8 +74,8 @@ async function* revisionsBackwards(
 }
 
 /**
- * Visits the revisions that were written after a time, the newest first. Resolves with the revision that the store had at that time, or
- * with undefined if its history, or the part of it that has times, begins later.
+ * Visits the revisions written after a given time, newest first. Resolves with the store's revision at that time, or
+ * with undefined if its timestamped history does not go back that far.
  */
 export async function visitRevisionsSince(
   client: StoreClient,
@@ -90,7 +93,7 @@ export async function visitRevisionsSince(
   }
 }
 
-/** The number of keys that a change stands for. */
+/** Returns the number of keys that a change affects: 1 for a put, and the number of deleted keys for a delete. */
 export function countKeys({ deleted }: Change): number {
   return Math.max(1, deleted);
 }

@@ -1,4 +1,7 @@
-/** Each store of a cluster in one row, from the statuses of its learners. `store list`, `status`, `top` and the console show these rows. */
+/**
+ * Builds one row per store from the learners' statuses. `store list`, `status`, `top` and the console all show these
+ * rows.
+ */
 import { storeLog } from '../../kv/log.ts';
 import { DEFAULT_STORE } from '../../machine/stores.ts';
 import { DEFAULT_GROUP, groupOf } from '../../membership/groups.ts';
@@ -10,15 +13,15 @@ import { bytesText } from '../text.ts';
 
 export type StoresSaid = Pick<LearnerServiceStatusResponse, 'stores' | 'group' | 'members'>;
 
-/** A figure is null while no learner that answers has loaded the store. */
+/** The nullable figures are null until a reachable learner has loaded the store. */
 export interface StoreRow {
   readonly name: string;
   readonly number: number;
   readonly group: string;
   readonly movingTo: string | null;
-  /** The listed learners of its group, running or not. */
+  /** The ids of the learners in the store's group, running or not. */
   readonly learners: readonly number[];
-  /** No learner of its group answers, or each that does has failed to serve it. */
+  /** True if no learner of the store's group responds, or all that do have failed to serve it. */
   readonly isUnserved: boolean;
   readonly keys: number | null;
   readonly bytes: number | null;
@@ -30,7 +33,10 @@ export interface StoreRow {
   readonly refusedPerSecond: number;
 }
 
-/** In the order of their numbers. Learners may differ for a moment, so the one with the newest list of members says where a store is. */
+/**
+ * Returns the rows in order of store number. Learners may disagree briefly, so a store's group is taken from the
+ * learner with the newest list of members.
+ */
 export function storeRows(learners: readonly StoresSaid[]): StoreRow[] {
   const newestFirst = learners.toSorted((a, b) => (b.members?.number ?? 0) - (a.members?.number ?? 0));
   const listed = newestFirst[0]?.members?.members.filter(({ role }) => role === Role.ROLE_LEARNER) ?? [];
@@ -65,7 +71,7 @@ export function storeRowsOf(members: readonly Member[]): StoreRow[] {
   return storeRows(answering('learner', members).map(({ said }) => said.status));
 }
 
-/** The name of each store, by its log. `known` stands in while no learner reports any. */
+/** Maps each store's log to the store's name. Returns `known` if no learner reports any store. */
 export function nameStoreLogs(
   members: readonly Member[],
   known?: ReadonlyMap<string, string>,
@@ -75,7 +81,7 @@ export function nameStoreLogs(
   return new Map([DEFAULT_STORE, ...stores].map(({ number, name }) => [storeLog(number), name]));
 }
 
-/** For a list that may be cut off. */
+/** Sorts stores with problems first, so that they stay visible in a truncated list. */
 export function troubledFirst(rows: readonly StoreRow[]): StoreRow[] {
   const isWell = ({ isUnserved, alarms }: StoreRow): number => Number(!isUnserved && alarms.length === 0);
   return rows.toSorted((a, b) => isWell(a) - isWell(b));
@@ -83,7 +89,7 @@ export function troubledFirst(rows: readonly StoreRow[]): StoreRow[] {
 
 export const STORE_COLUMNS = ['store', 'group', 'keys', 'size/quota', 'writes/s', 'reads/s', 'alarms'] as const;
 
-/** The cells under `STORE_COLUMNS`. */
+/** Formats a row as table cells, in the order of `STORE_COLUMNS`. */
 export function storeCells(row: StoreRow): string[] {
   const { name, group, movingTo, keys, bytes, quota, alarms, refusedPerSecond } = row;
   const troubles = [

@@ -1,4 +1,4 @@
-/** Where the learners serve the stores of a cluster. */
+/** Finds the URLs at which the learners serve a cluster's stores. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { clientHeader } from '../../client/client.ts';
 import type { SynodClient } from '../../client/client.ts';
@@ -19,28 +19,31 @@ export interface Listed {
   readonly cluster: string;
 }
 
-/** What one learner says of its stores. */
+/** What one learner reports about its stores. */
 export interface Learner extends StoresSaid {
   readonly address: string;
   readonly id: number;
-  /** Its stopped logs. */
+  /** The logs that this learner has stopped. */
   readonly stopped: readonly { readonly log: string }[];
-  /** The logs of which it lacks values that acceptors have dropped. */
+  /** The logs in which this learner lacks values that the acceptors have dropped. */
   readonly lacking: readonly string[];
-  /** It is of another cluster than the one that was asked about, so its stores are other ones. */
+  /** True if the learner belongs to a different cluster, so that its stores are unrelated. */
   readonly isOther?: boolean;
 }
 
-/** The created stores, and the id of the cluster that has answered: the addresses of a client may lead to several. */
+/**
+ * Lists the created stores, with the id of the cluster that responded, since a client's addresses may lead to several
+ * clusters.
+ */
 export async function listedBy(client: SynodClient, options: { signal?: AbortSignal } = {}): Promise<Listed> {
   const { stores } = decodeJson(await client.ask('stores', encodeJson({}), options)) as StoresList;
   return { stores, cluster: client.cluster };
 }
 
 /**
- * The learners that serve clients of etcd and answer. `cluster`: the id of the cluster that has named the stores; empty if it did not say.
- * `awaited`: a new store, which each learner of that cluster is given time to learn of and to try. `list`: the number of a list of
- * members that each is given time to hear of.
+ * Polls the learners, and returns those that respond and serve etcd's API. `cluster` is the id of the cluster that
+ * listed the stores, or empty if unknown. Until the timeout, it polls again while a learner has not yet tried to serve
+ * the new store `awaited`, or has not seen the list of members numbered `list`.
  */
 export async function askLearners(
   reach: Reach,
@@ -56,7 +59,7 @@ export async function askLearners(
     for (;;) {
       const said = await ask(reach, 'learner', address, status, request, reach.timeoutMs);
       const { stores, stopped, header, group, members } = said;
-      // Each list is cut off by itself.
+      // Combine both lists, because each is truncated separately.
       const lacking = [...said.lost, ...said.lacking];
       const isTried =
         awaited === undefined ||
@@ -78,7 +81,7 @@ function isOtherId(cluster: string, header: Header | undefined): boolean {
   return cluster !== '' && header !== undefined && header.cluster !== cluster;
 }
 
-/** Whether a learner knows the store, and knows it to be in other groups than its own. */
+/** Whether the learner reports that the store belongs to a group other than its own. */
 function isElsewhere(said: StoresSaid, store: StoreEntry): boolean {
   return said.stores.find(({ number }) => number === store.number)?.groups.includes(groupOf(said)) === false;
 }
@@ -87,7 +90,10 @@ function triedAt(stores: readonly StoreAddress[], store: StoreEntry): StoreAddre
   return stores.find(({ number, url, failure }) => number === store.number && (url !== '' || failure !== ''));
 }
 
-/** Only a learner knows whether it has the port of a store: clients must not be sent to another program that has it. */
+/**
+ * Returns the URLs at which a store is served, and why other learners do not serve it. URLs come only from the
+ * learners' own reports, so that clients are never sent to another program that holds the store's port.
+ */
 export function placesOf(store: StoreEntry, learners: readonly Learner[]): { urls: string[]; notServed: string[] } {
   const urls: string[] = [];
   const notServed: string[] = [];

@@ -1,11 +1,13 @@
 /**
- * A recording: what `synodctl trace --json` prints and the simulator writes. Each line is one JSON object, in the order of `TraceMerger`:
+ * Reads and writes recordings, the format of `synodctl trace --json` and the simulator. Each line is one JSON object,
+ * in the order given by `TraceMerger`:
  *
- *   {"wallMs":1766793600000.5,"member":"acceptor 1","kind":"voted",…}   an event
- *   {"wallMs":1766793600020,"remark":"acceptor 2 crashes"}              what no member reports, such as a fault of the simulator
- *   {"dropped":120}                                                      so many events are missing
+ * - `{"wallMs":1766793600000.5,"member":"acceptor 1","kind":"voted",…}` is an event.
+ * - `{"wallMs":1766793600020,"remark":"acceptor 2 crashes"}` is something that no member reports, such as a fault that
+ *   the simulator injected.
+ * - `{"dropped":120}` says that 120 events are missing.
  *
- * A ballot keeps the first 8 digits of its incarnation; the reader fills the rest with zeros.
+ * Only the first 8 digits of a ballot's incarnation are written; the reader pads them with zeros.
  */
 import { isUtf8 } from 'node:buffer';
 import { createReadStream } from 'node:fs';
@@ -21,24 +23,27 @@ import type { TraceMember } from '../../wire/codec/trace.ts';
 import { showName } from '../text.ts';
 
 export interface Remark {
-  /** Milliseconds since 1970. */
+  /** Unix time in milliseconds. */
   readonly wallMs: number;
   readonly remark: string;
 }
 
 export interface Recording {
-  /** In the order of the file. Never empty. */
+  /** The events in file order. Never empty. */
   readonly events: readonly Traced[];
   readonly remarks: readonly Remark[];
-  /** Events that the file says are missing. */
+  /** The number of events that the file reports as missing. */
   readonly dropped: number;
-  /** Events and remarks at the beginning that were left out, because the file has more than the limit. */
+  /** The number of events and remarks left out from the start, because the file exceeds the limits. */
   readonly skipped: number;
 }
 
 export const RECORDING_LIMITS = { events: 200_000, remarks: 10_000, lineBytes: 65_536 } as const;
 
-/** An event with its fields, those that say nothing left out. Ballots, members and values as everywhere in synodctl. */
+/**
+ * Formats an event as one line of a recording, without empty fields. Ballots, members and values are written as
+ * elsewhere in synodctl.
+ */
 export function jsonLine(event: Traced): string {
   const { member, peer, ballot, higher, value, votes, proposal } = event;
   const { kind, message, log, first, count, number, word, why, phase, protocol, sequence, cause, atMs, wallMs } = event;
@@ -105,7 +110,7 @@ const ballot = z
   .transform(ballotOf);
 const VALUE = { value: words.optional(), value_base64: words.optional() };
 
-// Not strict: a later version may add fields.
+// Unknown fields are ignored, because a later version may add some.
 const EVENT = z.object({
   wallMs: time,
   member,
@@ -166,7 +171,7 @@ function parsed<T>(shape: z.ZodType<T>, json: unknown): T {
   throw new Error(`${issue?.path.join('.') ?? ''}: ${issue?.message ?? ''}`);
 }
 
-/** Throws an Error that names the field. */
+/** Parses one line of a recording. Throws an Error that names the invalid field. */
 export function readLine(line: string): Traced | Remark | { readonly dropped: number } {
   const json: unknown = JSON.parse(line);
   if (typeof json !== 'object' || json === null) throw new Error('it is not a JSON object');
@@ -179,8 +184,9 @@ export function readLine(line: string): Traced | Remark | { readonly dropped: nu
 }
 
 /**
- * Reads a file, and keeps its last `eventsMax` events: what went wrong is usually at the end. An unfinished last line is left out.
- * Throws NOT_FOUND if the file cannot be read, and INVALID_ARGUMENT, with the line and the field, if it is no recording.
+ * Reads a recording, and keeps its last `eventsMax` events, since the interesting part is usually at the end. An
+ * incomplete last line is ignored. Throws NOT_FOUND if the file is unreadable, and INVALID_ARGUMENT, with the line and
+ * field, if it is malformed.
  */
 export async function readRecording(path: string, eventsMax: number = RECORDING_LIMITS.events): Promise<Recording> {
   const events: Traced[] = [];
@@ -204,7 +210,7 @@ export async function readRecording(path: string, eventsMax: number = RECORDING_
       if (!isWhole && error instanceof SyntaxError && events.length > 0) break;
       throw noRecording(path, `line ${number}: ${messageOf(error)}`);
     }
-    // Not after every line, because it moves the whole list.
+    // Trim only once the list is 25% over the limit, because each trim moves the whole array.
     if (events.length > eventsMax * 1.25) keepLast(events, eventsMax);
     if (remarks.length > RECORDING_LIMITS.remarks * 1.25) keepLast(remarks, RECORDING_LIMITS.remarks);
   }
@@ -219,9 +225,9 @@ function noRecording(path: string, why: string): SynodError {
   return new SynodError('INVALID_ARGUMENT', message);
 }
 
-/** Ends after a line that is too long, without reading all of it. */
+/** Yields the file's lines. Stops at an overlong line, without reading all of it. */
 async function* linesOf(path: string): AsyncGenerator<{ line: Buffer; isWhole: boolean }> {
-  // One character for each byte, since a chunk may end inside a letter.
+  // Read as latin1 (one character per byte), because a chunk may end in the middle of a UTF-8 character.
   let rest = '';
   try {
     for await (const chunk of createReadStream(path, 'latin1') as AsyncIterable<string>) {

@@ -1,6 +1,6 @@
 /**
- * The rows of a message-sequence chart: one for each thing that happened in a member, and one for each message where it was received.
- * One message to several members is one row, as long as nothing else happened to the later receivers in between.
+ * Builds the rows of a message-sequence chart: one per local event, and one per received message. A message to several
+ * members becomes a single row, unless something else happened to a later receiver in between.
  */
 import { memberShort } from '../../client/trace.ts';
 import type { Traced, TraceMember } from '../../client/trace.ts';
@@ -10,20 +10,20 @@ import type { Part } from './words.ts';
 
 export interface Row {
   readonly wallMs: number;
-  /** Whose lane it is on; of a message, the sender's. */
+  /** The lane of the member where the event happened, or of the message's sender. */
   readonly from: string;
-  /** The receivers of a message, by their lanes; empty for what happened inside of a member. */
+  /** The lanes of the message's receivers. Empty for a local event. */
   readonly to: string[];
   readonly text: string;
-  /** The same in Chinese. */
+  /** The Chinese version of `text`. */
   readonly zh: string;
   readonly part: Part;
   readonly log: string;
-  /** An acceptor's promise of the log that changed hands here: the proposer that has it now. */
+  /** For an acceptor's promise, the id of the proposer that it was made to. */
   readonly promisedTo: number | undefined;
 }
 
-/** A row of a picture. Several members that did or sent the same may share it. */
+/** A row of a diagram. Several members that did or sent the same thing may share one. */
 export interface Step extends Omit<Row, 'from' | 'to'> {
   readonly from: readonly string[];
   readonly to: readonly string[];
@@ -32,7 +32,7 @@ export interface Step extends Omit<Row, 'from' | 'to'> {
 }
 
 export interface Scene {
-  /** Stands in a band above the steps. Without it, there is no band. */
+  /** The caption above the scene's steps, if any. */
   readonly sentence?: string;
   readonly steps: readonly Step[];
 }
@@ -43,12 +43,12 @@ interface Open {
   readonly key: string;
 }
 
-/** Rows that one message may be joined to, back from the newest. */
+/** How many of the newest rows are searched for one to merge a message into. */
 const LOOK_BACK = 16;
-/** Promises that are remembered, by acceptor and log. */
+/** The maximum number of remembered promises, one per acceptor and log. */
 const PROMISES_MAX = 10_000;
 
-/** What only whoever asks for everything wants in a chart. */
+/** Kinds of events that are shown only if the user asks for all events. */
 const DETAIL: ReadonlySet<string> = new Set(['synced']);
 
 export class Rows {
@@ -60,14 +60,14 @@ export class Rows {
     this.#all = all;
   }
 
-  /** `send`: the sending of a message that was received, where it was seen. */
+  /** Adds an event. For a received message, `send` is its `sent` event, if the trace has it. */
   push(event: Traced, send: Traced | undefined): void {
     if (event.kind === 'sent' || (!this.#all && DETAIL.has(event.kind))) return;
     if (event.kind === 'received') this.#message(event, send);
     else this.#add(event, memberShort(event.member), [], this.#local(event), undefined);
   }
 
-  /** Gives out all rows; nothing is joined to them any more. */
+  /** Returns and removes all pending rows, so that no later message is merged into them. */
   flush(): Row[] {
     const rows = this.#open.map(({ row }) => row);
     this.#open = [];
@@ -77,7 +77,7 @@ export class Rows {
   #message(event: Traced & { kind: 'sent' | 'received' }, send: Traced | undefined): void {
     const lane = memberShort(event.member);
     const from = memberShort(event.peer);
-    // Votes carry their values to one learner alone; the acceptor knows them.
+    // Take the value from the `sent` event if the receiver lacks it: votes carry their values to only one learner.
     const whole = event.value === undefined && send?.value !== undefined ? { ...event, value: send.value } : event;
     const text = describe(whole);
     const key = `${from} ${text} ${event.log}`;
@@ -88,7 +88,7 @@ export class Rows {
         each.row.to.push(lane);
         return;
       }
-      // Something else happened to this receiver: what it received now comes after it.
+      // Stop at another row that involves this receiver, since the new message must come after it.
       if (each.row.from === lane || each.row.to.includes(lane)) break;
     }
     this.#add(whole, from, [lane], text, send, key);
@@ -114,7 +114,7 @@ function promiseKey(member: TraceMember, log: string): string {
   return `${memberShort(member)} ${log}`;
 }
 
-/** Lanes in the order in which a write goes through them: proposers, acceptors, learners. */
+/** Returns the lanes in the order in which a write passes through them: proposers, acceptors, learners. */
 export function lanesOf(members: readonly TraceMember[]): string[] {
   const order = ['proposer', 'acceptor', 'learner'];
   const sorted = [...members].sort((a, b) => order.indexOf(a.role) - order.indexOf(b.role) || a.id - b.id);

@@ -1,4 +1,4 @@
-/** What trace events say to a person: in a few words for `synodctl trace`, and as steps of a story for the console. */
+/** Describes trace events: briefly for `synodctl trace`, and as the steps of a proposal for the console. */
 import { memberShort } from '../../client/trace.ts';
 import type { ProposalId, Ballot } from '../../client/index.ts';
 import type { Traced, TracedVotes } from '../../client/trace.ts';
@@ -10,12 +10,12 @@ import { showValue } from '../values.ts';
 import { text, verbatim } from '../language.ts';
 import type { Text } from '../language.ts';
 
-/** Which part of the protocol an event belongs to: how it is coloured. */
+/** The part of the protocol that an event belongs to, which determines its colour. */
 export type Part = 'phase 1' | 'phase 2' | 'learning' | 'refusal' | 'other';
 
 const VALUE_CHARS = 24;
 
-/** `4.p1`, `5.p2f` a fast one, `zero` ballot zero: a ballot without the start of its proposer. */
+/** Formats a ballot without its proposer's incarnation: `4.p1`, `5.p2f` for a fast ballot, or `zero`. */
 export function shortBallot(ballot: Ballot | undefined): string {
   if (ballot?.round === 0) return 'zero';
   return ballot === undefined ? '–' : formatBallot(ballot).replace(/\.[0-9a-f]{8}(f?)$/, '$1');
@@ -30,11 +30,11 @@ export function slotsText(first: number | undefined, count: number): string {
 interface Words<E extends Traced> {
   /** Default: other. */
   readonly part?: Part;
-  /** Without who and when. `b` is its ballot, and `slots` are its slots. */
+  /** Describes the event without its member and time. `b` is its formatted ballot, and `slots` its formatted slots. */
   readonly brief: (event: E, b: string, slots: string) => string;
 }
 
-/** Of what happens inside a member. */
+/** Descriptions of local events. */
 const KINDS: { readonly [K in Exclude<TraceKind, 'sent' | 'received'>]: Words<Traced & { kind: K }> } = {
   proposed: {
     brief: ({ word, count, proposal }) => {
@@ -104,7 +104,7 @@ const KINDS: { readonly [K in Exclude<TraceKind, 'sent' | 'received'>]: Words<Tr
   pause: { brief: ({ why }) => `stood still for ${why}` },
 };
 
-/** Of what is sent and received. */
+/** Descriptions of sent and received messages. */
 const MESSAGES: Readonly<Record<TraceMessage, Words<Traced>>> = {
   ask: { part: 'phase 1', brief: (_, b) => `would you promise ${b}?` },
   'would-promise': { part: 'phase 1', brief: (_, b) => `would promise ${b}` },
@@ -132,7 +132,7 @@ const MESSAGES: Readonly<Record<TraceMessage, Words<Traced>>> = {
   opened: { part: 'phase 1', brief: (_, b) => `opened ${b}` },
 };
 
-/** `deed`: what the member does. `at` is the event's ballot. */
+/** The steps that the console draws. `deed` describes what the member does, given the event's formatted ballot `at`. */
 const STEPS = {
   propose: {
     name: text('propose'),
@@ -229,7 +229,7 @@ function votesText(votes: readonly TracedVotes[]): string {
     .join('');
 }
 
-/** ` "pear" and 2 more`, or nothing: a trace has only the first value of a batch. */
+/** Formats a batch's values as ` "pear" and 2 more`, since a trace has only the first one. Empty if it has none. */
 function valuesText({ value, count }: Pick<TracedVotes, 'value' | 'count'>): string {
   if (value === undefined) return '';
   return ` ${valueText(value)}${count > 1 ? ` and ${count - 1} more` : ''}`;
@@ -242,7 +242,7 @@ const LEFT: Readonly<Record<string, string>> = {
   unknown: 'nobody knew in time what became of a slot',
 };
 
-/** Why an acceptor rejects. */
+/** The reasons for which an acceptor rejects a request. */
 const REASONS = new Map([
   ['led', text('its leader was heard just now')],
   ['floor', text('it is below the trim floor')],
@@ -262,16 +262,17 @@ export function reasonOf({ word, higher }: Traced): Text {
 }
 
 function reasonText({ kind, word, higher, ballot, value }: Traced): string {
-  // The log is open at the ballot that was asked for, and this slot of it was recovered at the next one.
+  // Equal ballots mean that the log is still open at the requested ballot, but this slot was recovered at the next one.
   if (word === 'ballot' && ballot !== undefined && higher !== undefined && sameBallot(ballot, higher))
     return 'the slot has a vote above it';
   if (word === 'ballot') return `${shortBallot(higher)} is higher`;
-  // A message says which value was first; what happened inside of an acceptor is about the one that came second.
+  // In a Reject message, `value` is the value that got the vote. In the acceptor's own `rejected` event it is the
+  // rejected value, so do not name it there.
   if (word === 'conflict' && kind !== 'rejected' && value !== undefined) return `voted for ${valueText(value)}`;
   return REASONS.get(word)?.en ?? word;
 }
 
-/** At a fast ballot, which is everybody's, a vote is for somebody's value: `"pear" of p2 in `. */
+/** At a fast ballot any proposer may send a value, so say whose value got the vote: `"pear" of p2 in `. */
 function whoseText({ ballot, peer, value }: Traced): string {
   if (peer === undefined || ballot === undefined || !isFast(ballot)) return '';
   return `${value === undefined ? 'the value' : valueText(value)} of ${memberShort(peer)} in `;
@@ -286,12 +287,12 @@ function idText(id: ProposalId | undefined): string {
   return id === undefined ? '' : ` ${proposalText(id)}`;
 }
 
-/** `3f9a…:7:1`: what names a proposal, as `--id` takes it but for the length of the client's part. */
+/** Formats a proposal id as `3f9a…:7:1`. This is the form that `--id` takes, with the client part shortened. */
 export function proposalText({ client, session, sequence }: ProposalId): string {
   return `${client.slice(0, 4)}…:${session}:${sequence}`;
 }
 
-/** The log of an event, for lines that are about several. */
+/** Formats an event's log name, for output that covers several logs. */
 export function logText({ log }: Traced): string {
   return log === '' ? '' : showName(log);
 }
