@@ -104,7 +104,7 @@ function isUnsuitable(error: unknown): boolean {
 }
 
 function contextFor(cluster: Cluster, { io, json, timeoutMs }: Context): Promise<Context> {
-  const options = { portBase: String(cluster.portBase), json, timeout: String(timeoutMs / 1_000) };
+  const options = { portBase: String(cluster.portBase), json, timeout: timeoutMs };
   return contextOf(options, io);
 }
 

@@ -1,5 +1,5 @@
 /** The commands of synodctl, from commander's definitions. */
-import type { Command, Option } from 'commander';
+import type { CommandUnknownOpts as Command, Option } from '@commander-js/extra-typings';
 import { processIo } from '../../services/cli/io.ts';
 import { programOf } from '../../services/cli/program.ts';
 import { code, page, table } from './markdown.ts';
@@ -35,11 +35,11 @@ export function commandsPage(): string {
   ];
   const lines = commands.map(({ words, command }) => {
     const flags = command.options.filter((each) => !each.hidden && !common.some(({ flags }) => flags === each.flags));
-    const [sentence] = command.description().split(/(?<=\.) (?=[A-Z])/);
+
     const usage = `**${code([words, ...argumentsOf(command)].join(' '))}**`;
-    return `- ${usage} ${sentence ?? ''}${flags.length === 0 ? '' : ` ${code(flags.map(flagOf).join(' '))}`}`;
+    return `- ${usage} ${command.summary()}${flags.length === 0 ? '' : ` ${code(flags.map(flagOf).join(' '))}`}`;
   });
-  return page('Commands of synodctl', 'services/cli/program*.ts', [
+  return page('Commands of synodctl', 'services/cli/commands', [
     '`synodctl COMMAND --help` explains each flag, and has examples and the exit codes. Commands that call a cluster take these flags, and the last two if they call a store:',
     table(
       ['flag', 'meaning'],

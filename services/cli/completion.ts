@@ -1,5 +1,10 @@
 /** `synodctl completion SHELL`: scripts that complete commands and flags. They are made from the program, and never start it. */
-import type { Command, Option } from 'commander';
+import { Argument } from '@commander-js/extra-typings';
+import type { CommandUnknownOpts as Command, Option } from '@commander-js/extra-typings';
+import { OK } from './context.ts';
+import type { Declaration } from './declare.ts';
+import { command } from './declare.ts';
+import { syntax } from './flags.ts';
 
 /** A command, with the words that lead to it: `synodctl log trim`. */
 interface Found {
@@ -8,7 +13,23 @@ interface Found {
   readonly options: readonly Option[];
 }
 
-export const SHELLS = { bash, zsh, fish };
+export const completionCommand: Declaration = (program, invocation) => {
+  const add = command({
+    name: 'completion',
+    summary: 'Print a completion script for bash, zsh or fish.',
+    examples: [
+      'eval "$(synodctl completion bash)"    # in ~/.bashrc',
+      'eval "$(synodctl completion zsh)"     # in ~/.zshrc, after compinit',
+      'synodctl completion fish > ~/.config/fish/completions/synodctl.fish',
+    ],
+    takes: syntax().addArgument(new Argument('<shell>', 'the shell').choices(['bash', 'zsh', 'fish'])),
+    run([shell], _flags, { io }) {
+      io.out({ bash, zsh, fish }[shell](program));
+      return OK;
+    },
+  });
+  add(program, invocation);
+};
 
 function allOf(command: Command, words = command.name()): Found[] {
   const { commands } = command;
@@ -73,7 +94,7 @@ function fish(program: Command): string {
   const lines = all.flatMap(({ words, commands, options }) => {
     const start = `complete -c synodctl -n '__synodctl_at ${words}'`;
     return [
-      ...commands.map((each) => `${start} -f -a ${each.name()} -d ${quoted(each.description())}`),
+      ...commands.map((each) => `${start} -f -a ${each.name()} -d ${quoted(each.summary() || each.description())}`),
       ...options.map(
         (each) => `${start} -l ${each.name()}${each.required ? ' -r' : ''} -d ${quoted(each.description)}`,
       ),

@@ -1,79 +1,92 @@
 /** Sentences and tables for a person: as wide as the terminal, or 80 columns, and with states in colour where colours are shown. */
+import { styleText } from 'node:util';
 import type { Io } from './io.ts';
 import { columnsOf, showLine } from '../../shared/ops/text.ts';
 
-const [RED, GREEN, YELLOW] = [31, 32, 33];
-/** By the first words of a cell or a sentence. */
-const STATES: readonly (readonly [RegExp, number])[] = [
-  [/^(OK(?!.*although)|ready|chosen|known)\b/, GREEN],
-  [/^(OK|NOT READY|UNKNOWN|not ready|spare|timeout)\b/, YELLOW],
-  [/^(down|missing|refused)\b|^[A-Z]{2,}( [A-Z]{2,})*\b/, RED],
-];
+const COLORS = { good: 'green', doubtful: 'yellow', bad: 'red' } as const;
 const GAP = '  ';
+
+export type Tone = keyof typeof COLORS;
+
+/** A word such as `ready` or `NO QUORUM`, and whether it is good news. Without a tone it gets no colour. */
+export interface State {
+  readonly text: string;
+  readonly tone: Tone | undefined;
+}
+
+/** The tones of the states of members. */
+export const MEMBER_TONES: Readonly<Record<string, Tone>> = {
+  ready: 'good',
+  'not ready': 'doubtful',
+  spare: 'doubtful',
+  down: 'bad',
+  missing: 'bad',
+};
 
 /** A line of a table. */
 export interface Row {
-  readonly cells: readonly string[];
+  readonly cells: readonly (string | State)[];
   /** Each is printed below the cells. */
   readonly notes?: readonly string[];
 }
 
-/** The titles of columns that are special. */
-export interface Special {
-  /** A cell of this column gets a line of its own if the table would be too wide with it. */
-  readonly long?: string;
-  /** This column has states. */
-  readonly state?: string;
-}
-
+/** Collects the lines of paragraphs and tables. */
 export class Sheet {
-  readonly #io: Pick<Io, 'out' | 'color'>;
+  readonly lines: string[] = [];
+  readonly #hasColor: boolean;
   readonly #columns: number;
 
-  constructor(io: Pick<Io, 'out' | 'color' | 'columns'>) {
-    this.#io = io;
-    this.#columns = io.columns ?? 80;
+  constructor({ color = false, columns = 80 }: Pick<Io, 'color' | 'columns'>) {
+    this.#hasColor = color;
+    this.#columns = columns;
   }
 
-  /** A text, broken between words. A state at its beginning, such as `NO QUORUM`, has its colour. */
-  say(text: string, indent = ''): void {
+  /** Adds a text, wrapped between words. If `state` is given, the text must begin with it, and that part gets its colour. */
+  paragraph(text: string, state?: State, indent = ''): void {
     const [first = '', ...rest] = wrap(showLine(text), this.#columns - indent.length);
-    this.#io.out(indent + this.#painted(first));
-    for (const line of rest) this.#io.out(indent + GAP + line);
+    const length = state?.text.length ?? 0;
+    const start = this.#paint({ text: first.slice(0, length), tone: state?.tone });
+    this.lines.push(indent + start + first.slice(length), ...rest.map((line) => indent + GAP + line));
   }
 
-  /** Nothing is cut off: people copy names and addresses. */
-  table(head: readonly string[], given: readonly Row[], { long, state }: Special): void {
-    const rows = [{ cells: head }, ...given].map((row: Row) => ({ ...row, cells: row.cells.map(showLine) }));
+  /**
+   * Adds a table. No cell is truncated, because people copy names and addresses from it. Instead, a cell of the column
+   * with the title `long` moves to a line of its own if it would make the table wider than the terminal.
+   */
+  table(head: readonly string[], given: readonly Row[], { long }: { readonly long?: string } = {}): void {
+    const rows = [{ cells: head }, ...given].map(({ cells, notes = [] }: Row) => {
+      const states = cells.map((cell) => (typeof cell === 'string' ? { text: cell, tone: undefined } : cell));
+      return { notes, cells: states.map(({ text, tone }) => ({ text: showLine(text), tone })) };
+    });
     const widest = (at: number, max = Infinity): number =>
       rows.reduce((most, { cells }) => {
-        const width = columnsOf(cells[at] ?? '');
+        const width = columnsOf(cells[at]?.text ?? '');
         return width > max ? most : Math.max(most, width);
       }, head[at]?.length ?? 0);
     const others = head.reduce((sum, title, at) => (title === long ? sum : sum + widest(at) + GAP.length), 0);
     const widths = head.map((title, at) => widest(at, title === long ? this.#columns - others : Infinity));
-    for (const { cells, notes = [] } of rows) {
-      const apart = cells.findIndex((cell, at) => columnsOf(cell) > (widths[at] ?? 0));
+    for (const { cells, notes } of rows) {
+      const tooWide = cells.find(({ text }, at) => columnsOf(text) > (widths[at] ?? 0));
       const line = cells.map((cell, at) => {
-        const shown = at === apart ? '' : cell;
-        const padding = ' '.repeat((widths[at] ?? 0) - columnsOf(shown));
-        return (head[at] === state ? this.#painted(shown) : shown) + padding;
+        const width = widths[at] ?? 0;
+        return cell === tooWide ? ' '.repeat(width) : this.#paint(cell) + ' '.repeat(width - columnsOf(cell.text));
       });
-      if (apart === 0) this.#io.out(cells[0] ?? '');
-      this.#io.out(line.join(GAP).trimEnd());
-      for (const note of apart > 0 ? [cells[apart] ?? '', ...notes] : notes) this.say(note, GAP);
+      const isAbove = tooWide !== undefined && tooWide === cells[0];
+      if (isAbove) this.lines.push(this.#paint(tooWide));
+      this.lines.push(line.join(GAP).trimEnd());
+      if (tooWide !== undefined && !isAbove) this.paragraph(tooWide.text, tooWide, GAP);
+      for (const note of notes) this.paragraph(note, undefined, GAP);
     }
   }
 
-  #painted(text: string): string {
-    return this.#io.color === true ? painted(text) : text;
+  #paint(state: State): string {
+    return this.#hasColor ? paint(state) : state.text;
   }
 }
 
-/** The text, with the state that it begins with in colour. */
-export function painted(text: string): string {
-  const found = STATES.find(([words]) => words.test(text));
-  return found === undefined ? text : text.replace(found[0], `\u001b[${found[1]}m$&\u001b[0m`);
+/** Returns a state in the colour of its tone. The caller decides whether colours are wanted. */
+export function paint({ text, tone }: State): string {
+  return tone === undefined ? text : styleText(COLORS[tone], text, { validateStream: false });
 }
 
 /** Lines after the first leave room for an indent. A word that is longer than a line stays whole. */

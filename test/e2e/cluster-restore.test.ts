@@ -42,6 +42,7 @@ import { CLIENT, command, open } from '../support/learner.ts';
 import { applyAll, MemoryDisk, openMemoryReplica } from '../../services/local/embedded/memory-replica.ts';
 import { sessionTable } from '../support/session-table.ts';
 import { Cluster } from '../support/reconfiguring-cluster.ts';
+import { createOutput } from '../../services/cli/output.ts';
 
 const SLOTS = 400;
 const OLD = 'old-cluster';
@@ -344,7 +345,10 @@ describe('a restore', () => {
     expect(store.store(log)?.live.newest('k')).toMatchObject({ revision: 2 });
     // R10: the slots that the restore added are below the floor, too.
     const lines: string[] = [];
-    await dump(join(into, 'acceptor-1'), { json: true }, { out: (line: string) => lines.push(line) } as unknown as Io);
+    await dump(
+      join(into, 'acceptor-1'),
+      createOutput({ json: true }, { out: (line: string) => lines.push(line) } as unknown as Io),
+    );
     expect(lines.find((line) => line.includes(log))).toContain(`"floor":${store.progress(log)?.held}`);
     await store.close();
   });
@@ -532,7 +536,10 @@ describe('a restore', () => {
     expect(past.revision).toBeGreaterThan(firstRevisionAfter(1, Date.now()));
     // No slot of the new list is decided again.
     const lines: string[] = [];
-    await dump(join(into, 'acceptor-1'), {}, { out: (line: string) => lines.push(line) } as unknown as Io);
+    await dump(
+      join(into, 'acceptor-1'),
+      createOutput({}, { out: (line: string) => lines.push(line) } as unknown as Io),
+    );
     expect(lines).toContainEqual(expect.stringMatching(/log=synod\.machine\.stores .* floor=7/));
   });
 
@@ -696,7 +703,10 @@ test('journal verify finds what a start refuses beside a sound journal', async (
   const verified = async (acceptor: number): Promise<[number, string]> => {
     const lines: string[] = [];
     const say = (line: string): number => lines.push(line);
-    const code = await verify(join(into, `acceptor-${acceptor}`), {}, { out: say, err: say } as unknown as Io);
+    const code = await verify(
+      join(into, `acceptor-${acceptor}`),
+      createOutput({}, { out: say, err: say } as unknown as Io),
+    );
     return [code, lines.join('\n')];
   };
   writeFileSync(join(into, 'acceptor-1', 'roster'), 'damaged');

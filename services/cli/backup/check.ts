@@ -8,15 +8,15 @@ import { rebuild } from '../../../shared/backup/restore.ts';
 import { logOfStore, wayTo } from '../../../shared/backup/store-at.ts';
 import type { StoreQuestion } from '../../../shared/backup/store-at.ts';
 import { EXIT } from '../exit.ts';
-import type { Io } from '../io.ts';
 import { parsePlan } from '../restore/plan.ts';
-import type { RestoreOptions } from '../restore/plan.ts';
+import type { RestoreFlags } from '../commands/cluster.ts';
+import type { Output } from '../output.ts';
 
 export async function checkRestore(
   catalog: Catalog,
   question: StoreQuestion,
-  options: RestoreOptions,
-  io: Io,
+  options: RestoreFlags,
+  { print }: Output,
 ): Promise<number> {
   // Called only to validate the flags of the new cluster.
   if (options.into !== undefined) parsePlan({ cluster: 'new', ...options });
@@ -27,10 +27,9 @@ export async function checkRestore(
   const wants = (log: string): boolean => log === way.upTo?.log;
   const time = await rebuild(catalog, { ...question, ...way, wants }, (rebuilt) => isoTime(rebuilt.point.time));
   const at = point !== 'newest' && 'time' in point ? isoTime(point.time) : null;
-  io.out(
-    options.json === true
-      ? JSON.stringify({ cluster: catalog.cluster, at, time })
-      : `The backup has the state as of ${time}${at === null ? '' : `, for --at ${at}`}. Nothing was restored.`,
+  print(
+    { cluster: catalog.cluster, at, time },
+    () => `The backup has the state as of ${time}${at === null ? '' : `, for --at ${at}`}. Nothing was restored.`,
   );
   return EXIT.ok;
 }

@@ -18,19 +18,19 @@ import { countText } from '../../../shared/ops/text.ts';
 import type { Replica } from '../../../shared/replica/replica.ts';
 import { next } from '../restore/run.ts';
 import { EXIT, nothingDone } from '../exit.ts';
-import type { Io } from '../io.ts';
 import { describePlaced, listStores, placeStores } from '../restore/stores.ts';
 import type { PlacedStore } from '../restore/stores.ts';
 import { parsePlan, requireEmpty } from '../restore/plan.ts';
-import type { RestoreOptions } from '../restore/plan.ts';
 import { copyRows, finishReopened, writeCluster } from '../restore/write.ts';
 import type { Fill, Filled } from '../restore/write.ts';
+import type { RestoreFlags } from '../commands/cluster.ts';
+import type { Output } from '../output.ts';
 
 export async function restoreAsCluster(
   catalog: Catalog,
   question: StoreQuestion & Pick<Rebuild, 'wants'>,
-  options: RestoreOptions,
-  io: Io,
+  options: RestoreFlags,
+  { io, print }: Output,
 ): Promise<number> {
   const plan = parsePlan({ cluster: 'new', ...options });
   const { learner = 1 } = plan;
@@ -72,7 +72,7 @@ export async function restoreAsCluster(
     ...describePlaced(found.placed),
     ...next(plan, learner),
   ];
-  for (const line of options.json === true ? [JSON.stringify({ ...plan, learner, ...found })] : lines) io.out(line);
+  print({ ...plan, learner, ...found }, () => lines);
   return EXIT.ok;
 }
 

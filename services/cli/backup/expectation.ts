@@ -13,6 +13,6 @@ const MESSAGES = {
 export async function setExpectation(backup: keyof typeof MESSAGES, context: Context): Promise<number> {
   const facts: ClusterFacts = { backup };
   await executeBytes('stores', encodeJson(facts), context);
-  context.io.out(context.json ? JSON.stringify(facts) : MESSAGES[backup]);
+  context.print(facts, () => MESSAGES[backup]);
   return OK;
 }

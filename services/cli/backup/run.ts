@@ -14,28 +14,15 @@ import { UsageError } from '../../../shared/ops/usage.ts';
 import { checkRestore } from './check.ts';
 import { restoreAsCluster } from './cluster.ts';
 import { restoreAsStore } from './store.ts';
-import { parseNumber } from '../context.ts';
-import type { CommonOptions } from '../context.ts';
 import { EXIT } from '../exit.ts';
 import type { Io } from '../io.ts';
-import type { RestoreOptions } from '../restore/plan.ts';
-import { parseTime } from '../time.ts';
-
-export interface BackupOptions extends CommonOptions, RestoreOptions {
-  readonly keyFile?: string;
-  readonly at?: string;
-  readonly revision?: string;
-  readonly store?: string;
-  readonly intoStore?: string;
-  readonly replace?: boolean;
-  readonly machines?: string;
-  readonly scratch?: string;
-}
+import type { BackupRestoreFlags, ReplayFlags } from '../commands/backup.ts';
+import type { Output } from '../output.ts';
 
 const PROGRESS_MS = 5_000;
 
-export function listBackup(where: string, options: BackupOptions, io: Io): Promise<number> {
-  return withCatalog(where, options, io, async (catalog) => {
+export function listBackup(where: string, options: ReplayFlags, output: Output): Promise<number> {
+  return withCatalog(where, options, output.io, async (catalog) => {
     const { cluster, chains } = catalog;
     const missing = [...catalog.missing];
     const bases = chains.flatMap((chain) => chain.bases);
@@ -60,15 +47,14 @@ export function listBackup(where: string, options: BackupOptions, io: Io): Promi
       ...snapshots.map((each) => `  ${each.time}  ${bytesText(each.bytes)}${revisionsText(each.revisions)}`),
       ...missing.map((what) => `MISSING: ${what}`),
     ];
-    for (const line of options.json === true ? [JSON.stringify({ cluster, bytes, spans, snapshots, missing })] : lines)
-      io.out(line);
+    output.print({ cluster, bytes, spans, snapshots, missing }, () => lines);
     return missing.length === 0 ? EXIT.ok : EXIT.refused;
   });
 }
 
-export function verifyBackup(where: string, options: BackupOptions, io: Io): Promise<number> {
-  return withCatalog(where, options, io, async (catalog) => {
-    const verdict = await verify(catalog, await workOf(options, io));
+export function verifyBackup(where: string, options: ReplayFlags, output: Output): Promise<number> {
+  return withCatalog(where, options, output.io, async (catalog) => {
+    const verdict = await verify(catalog, await workOf(options, output));
     // A span with a fault is not listed as sound, yet its points before the fault can be restored.
     const isEmpty = verdict.sound.length === 0 && verdict.faults.length === 0;
     const faults = isEmpty ? ['nothing can be restored'] : verdict.faults;
@@ -85,12 +71,12 @@ export function verifyBackup(where: string, options: BackupOptions, io: Io): Pro
       ...faults.map((fault) => showLine(`FAULT: ${fault}`)),
       ...(faults.length === 0 ? ['The backup is sound.'] : []),
     ];
-    for (const line of options.json === true ? [JSON.stringify({ sound, faults })] : lines) io.out(line);
+    output.print({ sound, faults }, () => lines);
     return faults.length === 0 ? EXIT.ok : EXIT.refused;
   });
 }
 
-export async function restoreBackup(where: string, options: BackupOptions, io: Io): Promise<number> {
+export async function restoreBackup(where: string, options: BackupRestoreFlags, output: Output): Promise<number> {
   const { intoStore, into, store } = options;
   const isDryRun = options.dryRun === true;
   if (intoStore === undefined ? into === undefined && !isDryRun : into !== undefined)
@@ -102,24 +88,25 @@ export async function restoreBackup(where: string, options: BackupOptions, io: I
   const flag = unused.find((name) => options[name] !== undefined);
   if (flag !== undefined)
     throw new UsageError(`--${flag} has no effect here, with ${intoStore === undefined ? '--into' : '--into-store'}`);
-  const question = { point: pointOf(options), store, ...(await workOf(options, io)) };
-  if (isDryRun) return withCatalog(where, options, io, (catalog) => checkRestore(catalog, question, options, io));
-  return withCatalog(where, options, io, (catalog) =>
+  const question = { point: pointOf(options), store, ...(await workOf(options, output)) };
+  if (isDryRun)
+    return withCatalog(where, options, output.io, (catalog) => checkRestore(catalog, question, options, output));
+  return withCatalog(where, options, output.io, (catalog) =>
     intoStore === undefined
-      ? restoreAsCluster(catalog, question, options, io)
-      : restoreAsStore(catalog, question, { ...options, name: intoStore }, io),
+      ? restoreAsCluster(catalog, question, options, output)
+      : restoreAsStore(catalog, question, { ...options, name: intoStore }, output.io),
   );
 }
 
-function pointOf({ at, revision }: BackupOptions): Point {
+function pointOf({ at, revision }: BackupRestoreFlags): Point {
   if (at !== undefined && revision !== undefined) throw new UsageError('give --at or --revision, not both');
-  if (revision !== undefined) return { revision: parseNumber(revision, '--revision', 1) };
-  return at === undefined ? 'newest' : { time: parseTime(at, '--at', Date.now()) };
+  if (revision !== undefined) return { revision };
+  return at === undefined ? 'newest' : { time: at };
 }
 
 export async function withCatalog<T>(
   where: string,
-  { keyFile }: BackupOptions,
+  { keyFile }: ReplayFlags,
   io: Io,
   use: (catalog: Catalog) => Promise<T>,
 ): Promise<T> {
@@ -134,15 +121,18 @@ export async function withCatalog<T>(
   }
 }
 
-export async function workOf(options: BackupOptions, io: Io): Promise<Work & { wants: (log: string) => boolean }> {
-  const { without = [], scratch, json = false } = options;
+export async function workOf(
+  options: ReplayFlags,
+  { io, print }: Output,
+): Promise<Work & { wants: (log: string) => boolean }> {
+  const { without = [], scratch } = options;
   const needed = without.find((log) => log === RETENTION_LOG || log === STORES_LOG);
   if (needed !== undefined) throw new UsageError(`--without ${needed}: the other logs cannot do without that one`);
   let saidAt = performance.now();
   const onProgress = (bytes: number, all: number): void => {
     if (performance.now() - saidAt < PROGRESS_MS) return;
     saidAt = performance.now();
-    io.out(json ? JSON.stringify({ progress: { bytes, all } }) : `read ${bytesText(bytes)} of ${bytesText(all)}`);
+    print({ progress: { bytes, all } }, () => `read ${bytesText(bytes)} of ${bytesText(all)}`);
   };
   const { machines } = await loadMachines(options.machines);
   return { machines, scratch, signal: io.signal, onProgress, wants: (log) => !without.includes(log) };

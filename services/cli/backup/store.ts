@@ -42,10 +42,9 @@ export async function restoreAsStore(
     const reached = question.point === 'newest' ? undefined : (await reachedRevisions(catalog, io.signal)).get(log);
     const endpoint = (await findOrCreateStore(options.name, entry, group, context)).join(',');
     const [time, { revision }] = [isoTime(found.time), found];
-    io.out(
-      context.json
-        ? JSON.stringify({ store: options.name, endpoint, from: { time, revision } })
-        : `Store ${options.name} (${endpoint}) gets the state of revision ${revision}, as of ${time}.`,
+    context.print(
+      { store: options.name, endpoint, from: { time, revision } },
+      () => `Store ${options.name} (${endpoint}) gets the state of revision ${revision}, as of ${time}.`,
     );
     const env = { ...io.env, SYNOD_SECRET: options.secret ?? io.env['SYNOD_SECRET'] };
     const target = await storeContextOf({ ...options, endpoint }, { ...io, env });

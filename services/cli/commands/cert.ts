@@ -17,122 +17,162 @@ import { inspect } from '../../../shared/ops/cert/inspect.ts';
 import type { Report } from '../../../shared/ops/cert/inspect.ts';
 import { trustDomain, normalizeHosts, isMemberName } from '../../../shared/ops/cert/names.ts';
 import { certificatesIn, clusterOf, dayText, factsOf } from '../../../shared/ops/cert/read.ts';
-import { parseNumber } from '../context.ts';
 import { EXIT } from '../exit.ts';
 import { UsageError } from '../../../shared/ops/usage.ts';
-import type { Io } from '../io.ts';
 import { ROLES } from '../../../shared/client/local-ports.ts';
 import { table } from '../../../shared/ops/table.ts';
 import { showLine } from '../../../shared/ops/text.ts';
-
-export interface CertOptions {
-  readonly dir?: string;
-  readonly cluster?: string;
-  readonly acceptors?: string;
-  readonly proposers?: string;
-  readonly learners?: string;
-  readonly hosts?: string;
-  readonly days?: string;
-  readonly file?: string;
-  readonly json?: boolean;
-}
+import { command, group } from '../declare.ts';
+import { syntax, JSON_FLAG } from '../flags.ts';
+import { wholeNumber } from '../parse.ts';
+import type { Output } from '../output.ts';
 
 /** A little less than the life of an authority, which is made before them. */
 const DAYS_MAX = 3_649;
 const FILES = ['ca.crt', 'ca.key', 'tls.crt', 'tls.key'];
 
 /** Makes an authority and the certificates of all members that are listed, of an operator and of a client. Never writes over a file. */
-export async function initCertificates(options: CertOptions, io: Io): Promise<number> {
-  const { cluster } = options;
-  const keys = openKeys(options);
-  if (cluster === undefined)
-    throw new UsageError('--cluster ID is needed: the id of the cluster, as its members have it');
-  trustDomain(cluster);
-  const days = daysOf(options);
-  const holders = [...listedMembers(options), holderFor('operator/admin'), holderFor('client/app')];
-  const names = [AUTHORITY, ...holders.map(({ name }) => name)];
-  const paths = names.flatMap((name) => FILES.map((file) => join(keys.where(name), file)));
-  const taken = paths.find((path) => existsSync(path));
-  if (taken !== undefined)
-    throw new SynodError(
-      'ALREADY_EXISTS',
-      `${taken} is there already, and nothing is written over: renew or add certificates with synodctl cert issue, or give another --dir for a new authority`,
-    );
-  writing(keys.dir, () => makeFolder(keys.dir));
-  await provideCertificates(keys, { cluster, holders, days }, () => undefined);
-  show(keys, names, options, io);
-  if (options.json === true) return EXIT.ok;
-  io.out('');
-  io.out('Give each its own directory, and name the files in SYNOD_TLS_CA, SYNOD_TLS_CERT and SYNOD_TLS_KEY.');
-  io.out(
-    showLine(
-      `${join(keys.where(AUTHORITY), 'ca.key')} signs certificates for the whole cluster: keep it away from the members.`,
+const init = command({
+  name: 'init',
+  summary: 'Create a certificate authority, and certificates for all members, an operator and a client.',
+  examples: [
+    "synodctl cert init --cluster shop --dir certs --acceptors '1-3=acceptor-*.example.com:7101' \\",
+    "  --proposers '1-2=proposer-*.example.com:7201' --learners '1-2=learner-*.example.com:7301'",
+  ],
+  takes: syntax(JSON_FLAG)
+    .option('--cluster <id>', 'the id of the cluster')
+    .option('--dir <dir>', 'the directory for the certificates and keys; existing files are never overwritten')
+    .option('--acceptors <list>', 'the acceptors, as in the settings of the members: ID=HOST:PORT,… or 1-3=HOST-*:PORT')
+    .option('--proposers <list>', 'the proposers, in the same form')
+    .option('--learners <list>', 'the learners, in the same form')
+    .option(
+      '--days <n>',
+      'how long the certificates are valid (default 365); the authority is always valid for 3650 days',
+      wholeNumber('--days', 1, DAYS_MAX),
     ),
-  );
-  return EXIT.ok;
-}
+  async run(_args, options, { print }) {
+    const { cluster } = options;
+    const keys = openKeys(options);
+    if (cluster === undefined)
+      throw new UsageError('--cluster ID is needed: the id of the cluster, as its members have it');
+    trustDomain(cluster);
+    const { days } = options;
+    const holders = [...listedMembers(options), holderFor('operator/admin'), holderFor('client/app')];
+    const names = [AUTHORITY, ...holders.map(({ name }) => name)];
+    const paths = names.flatMap((name) => FILES.map((file) => join(keys.where(name), file)));
+    const taken = paths.find((path) => existsSync(path));
+    if (taken !== undefined)
+      throw new SynodError(
+        'ALREADY_EXISTS',
+        `${taken} is there already, and nothing is written over: renew or add certificates with synodctl cert issue, or give another --dir for a new authority`,
+      );
+    writing(keys.dir, () => makeFolder(keys.dir));
+    await provideCertificates(keys, { cluster, holders, days }, () => undefined);
+    printIssued(keys, names, print);
+    print([], () => [
+      '',
+      'Give each its own directory, and name the files in SYNOD_TLS_CA, SYNOD_TLS_CERT and SYNOD_TLS_KEY.',
+      showLine(
+        `${join(keys.where(AUTHORITY), 'ca.key')} signs certificates for the whole cluster: keep it away from the members.`,
+      ),
+    ]);
+    return EXIT.ok;
+  },
+});
 
 /** Makes certificates by the authority in a directory. One that is there is renewed, and keeps its hosts unless others are given. */
-export async function issueNamed(ids: readonly string[], options: CertOptions, io: Io): Promise<number> {
-  const keys = openKeys(options);
-  const days = daysOf(options);
-  const hosts =
-    options.hosts === undefined ? undefined : normalizeHosts(options.hosts.split(',').map((each) => each.trim()));
-  const person = ids.find((id) => !isMemberName(id));
-  if (person !== undefined && hosts !== undefined)
-    throw new UsageError(`--hosts is only for members, and ${person} is none: make its certificate without`);
-  const { domain, authority, caFile } = readAuthority(keys);
-  const revoked = await revokedLines(keys);
-  const barred = ids.map((id) => idLine(`spiffe://${domain}/${id}`)).find((line) => revoked.has(line));
-  if (barred !== undefined)
-    throw new SynodError(
-      'FAILED_PRECONDITION',
-      `${caFile} has the line "${barred}", so nobody would take a new certificate: choose another name or number`,
+const issue = command({
+  name: 'issue',
+  summary: 'Create or renew certificates, signed by the authority in --dir.',
+  examples: [
+    'synodctl cert issue acceptor/3 --dir certs',
+    'synodctl cert issue acceptor/4 --dir certs --hosts acceptor-4.example.com,10.0.0.14',
+    'synodctl cert issue operator/ann client/shop reader/prometheus --dir certs --days 90',
+    'synodctl cert issue tenant/shop.ann --dir certs',
+  ],
+  takes: syntax(JSON_FLAG)
+    .argument('<name...>')
+    .option(
+      '--dir <dir>',
+      'the directory of the authority, or of synodctl init; each name gets a subdirectory with its files',
+    )
+    .option(
+      '--hosts <list>',
+      'DNS names and IP addresses of the member (default: those of the certificate that is renewed)',
+    )
+    .option('--days <n>', 'how long the certificates are valid (default 365)', wholeNumber('--days', 1, DAYS_MAX)),
+  async run([ids], options, { print }) {
+    const keys = openKeys(options);
+    const { days } = options;
+    const hosts =
+      options.hosts === undefined ? undefined : normalizeHosts(options.hosts.split(',').map((each) => each.trim()));
+    const person = ids.find((id) => !isMemberName(id));
+    if (person !== undefined && hosts !== undefined)
+      throw new UsageError(`--hosts is only for members, and ${person} is none: make its certificate without`);
+    const { domain, authority, caFile } = readAuthority(keys);
+    const revoked = await revokedLines(keys);
+    const barred = ids.map((id) => idLine(`spiffe://${domain}/${id}`)).find((line) => revoked.has(line));
+    if (barred !== undefined)
+      throw new SynodError(
+        'FAILED_PRECONDITION',
+        `${caFile} has the line "${barred}", so nobody would take a new certificate: choose another name or number`,
+      );
+    const holders = ids.map((id) => findHolder(keys, id, hosts));
+    const cluster = (keys instanceof ClusterDirectory ? keys.record?.cluster : undefined) ?? domain;
+    const made = await issueCertificates(keys, { cluster, holders, days });
+    printIssued(
+      keys,
+      holders.map(({ name }) => name),
+      print,
     );
-  const holders = ids.map((id) => findHolder(keys, id, hosts));
-  const cluster = (keys instanceof ClusterDirectory ? keys.record?.cluster : undefined) ?? domain;
-  const made = await issueCertificates(keys, { cluster, holders, days });
-  show(
-    keys,
-    holders.map(({ name }) => name),
-    options,
-    io,
-  );
-  if (options.json !== true && [...made.values()].some(({ validTo }) => validTo === authority.validTo))
-    io.out('They are valid only as long as the authority: make another authority before it ends.');
-  return EXIT.ok;
-}
+    if ([...made.values()].some(({ validTo }) => validTo === authority.validTo))
+      print([], () => 'They are valid only as long as the authority: make another authority before it ends.');
+    return EXIT.ok;
+  },
+});
 
 /** Revokes all certificates of these names, and the one in `--file`. That holds wherever `ca.crt` is copied afterwards. */
-export async function revokeNamed(ids: readonly string[], options: CertOptions, io: Io): Promise<number> {
-  const { file } = options;
-  const keys = openKeys(options);
-  if (ids.length === 0 && file === undefined)
-    throw new UsageError('nothing to revoke: give a name such as acceptor/3, or a certificate with --file');
-  const role = ids.find((id) => isMemberName(id) && !id.includes('/'));
-  if (role !== undefined)
-    throw new UsageError(
-      `all ${role}s share that name, so a renewed certificate would be refused, too: keep a copy of the old one, renew it everywhere, restart the ${role}s, and revoke the copy with --file`,
-    );
-  const { domain, caFile } = readAuthority(keys);
-  const lines = ids.map((id) => idLine(`spiffe://${domain}/${id}`));
-  if (file !== undefined) lines.push(serialLine(serialOf(file, caFile)));
-  await revoke(keys, lines);
-  for (const line of lines) io.out(line);
-  // A name that is mistyped would revoke nothing.
-  for (const id of ids.filter((each) => !keys.found().some((holder) => holder.id === each)))
-    io.err(
+const revokeCommand = command({
+  name: 'revoke',
+  summary: 'Revoke all certificates of these names, or the one in --file, by listing them in the ca.crt of --dir.',
+  examples: [
+    'synodctl cert revoke acceptor/3 --dir certs',
+    'synodctl cert revoke --file certs/client-shop/tls.crt --dir certs',
+  ],
+  takes: syntax()
+    .argument('[name...]')
+    .option('--dir <dir>', 'the directory of the authority')
+    .option('--file <file>', 'revoke only this certificate; its owner can get a new one'),
+  async run([ids], options, { io }) {
+    const { file } = options;
+    const keys = openKeys(options);
+    if (ids.length === 0 && file === undefined)
+      throw new UsageError('nothing to revoke: give a name such as acceptor/3, or a certificate with --file');
+    const role = ids.find((id) => isMemberName(id) && !id.includes('/'));
+    if (role !== undefined)
+      throw new UsageError(
+        `all ${role}s share that name, so a renewed certificate would be refused, too: keep a copy of the old one, renew it everywhere, restart the ${role}s, and revoke the copy with --file`,
+      );
+    const { domain, caFile } = readAuthority(keys);
+    const lines = ids.map((id) => idLine(`spiffe://${domain}/${id}`));
+    if (file !== undefined) lines.push(serialLine(serialOf(file, caFile)));
+    await revoke(keys, lines);
+    for (const line of lines) io.out(line);
+    // A name that is mistyped would revoke nothing.
+    for (const id of ids.filter((each) => !keys.found().some((holder) => holder.id === each)))
+      io.err(
+        showLine(
+          `synodctl: ${keys.dir} has no certificate for ${id}: check the name, and delete its line from ca.crt if it is wrong. This does not revoke a certificate that a whole role shares`,
+        ),
+      );
+    io.out(
       showLine(
-        `synodctl: ${keys.dir} has no certificate for ${id}: check the name, and delete its line from ca.crt if it is wrong. This does not revoke a certificate that a whole role shares`,
+        `Copy ${caFile} to all members, clients and operators that read another file. Each uses it within 5 seconds.`,
       ),
     );
-  io.out(
-    showLine(
-      `Copy ${caFile} to all members, clients and operators that read another file. Each uses it within 5 seconds.`,
-    ),
-  );
-  return EXIT.ok;
-}
+    return EXIT.ok;
+  },
+});
 
 /** The holder that gets a new certificate for this id. Throws if its directory has the files of somebody else. */
 function findHolder(keys: KeyDirectory, id: string, hosts: readonly string[] | undefined): Holder {
@@ -173,17 +213,13 @@ function serialOf(file: string, caFile: string): string {
   return certificate.serialNumber;
 }
 
-function openKeys({ dir }: CertOptions): KeyDirectory {
+function openKeys({ dir }: { readonly dir?: string }): KeyDirectory {
   if (dir === undefined || dir === '') throw new UsageError('--dir DIR is needed: the folder of the authority');
   return ClusterDirectory.openKeys(dir);
 }
 
-function daysOf({ days }: CertOptions): number | undefined {
-  return days === undefined ? undefined : parseNumber(days, '--days', 1, DAYS_MAX);
-}
-
 /** The members on the command line. */
-function listedMembers(options: CertOptions): Holder[] {
+function listedMembers(options: Partial<Record<'acceptors' | 'proposers' | 'learners', string>>): Holder[] {
   return ROLES.flatMap((role) => {
     const given = options[`${role}s`];
     if (given?.startsWith('dns:') === true)
@@ -196,30 +232,39 @@ function listedMembers(options: CertOptions): Holder[] {
 }
 
 /** Prints a line for the certificate under each of these names. */
-function show(keys: KeyDirectory, names: readonly string[], { json }: CertOptions, io: Io): void {
+function printIssued(keys: KeyDirectory, names: readonly string[], print: Output['print']): void {
   const all = names.map((name) => {
     const stem = join(keys.where(name), name === AUTHORITY ? 'ca' : 'tls');
     return { file: `${stem}.crt`, key: `${stem}.key`, ...factsOf(certificatesIn(`${stem}.crt`)[0]) };
   });
   const rows = all.map(({ file, id, hosts, until }) => [file, id, dayText(until), hosts.join(', ')]);
-  const lines =
-    json === true
-      ? all.map((each) => JSON.stringify(each))
-      : table(['certificate', 'id', 'valid until', 'hosts'], rows);
-  for (const line of lines) io.out(line);
+  print(all, () => table(['certificate', 'id', 'valid until', 'hosts'], rows));
 }
 
 /** Shows the certificates of files. Exit code 1 if there is a warning about one. */
-export function showCertificates(files: readonly string[], { json }: CertOptions, io: Io): number {
-  const reports = files.flatMap((file) => inspect(file));
-  for (const [at, report] of reports.entries()) {
-    if (json === true) io.out(JSON.stringify(report));
-    else for (const line of [...(at === 0 ? [] : ['']), ...reportLines(report)]) io.out(showLine(line));
-  }
-  const warnings = reports.flatMap((report) => report.warnings.map((text) => `synodctl: ${report.file}: ${text}`));
-  if (json !== true) for (const warning of warnings) io.err(showLine(warning));
-  return warnings.length === 0 ? EXIT.ok : EXIT.refused;
-}
+const show = command({
+  name: 'show',
+  summary: 'Show and check certificates.',
+  details:
+    'Exit code 1 if one has expired, expires within 14 days or does not match its key, or if a ca.crt in its directory has not signed it or revokes it.',
+  examples: ['synodctl cert show certs/*/tls.crt'],
+  takes: syntax(JSON_FLAG).argument('<file...>'),
+  run([files], _flags, { io, json, print }) {
+    const reports = files.flatMap((file) => inspect(file));
+    print(reports, () =>
+      reports.flatMap((report, at) => [...(at === 0 ? [] : ['']), ...reportLines(report)]).map(showLine),
+    );
+    const warnings = reports.flatMap((report) => report.warnings.map((text) => `synodctl: ${report.file}: ${text}`));
+    if (!json) for (const warning of warnings) io.err(showLine(warning));
+    return warnings.length === 0 ? EXIT.ok : EXIT.refused;
+  },
+});
+
+export const certCommands = group(
+  'cert',
+  'Create, renew, revoke and check the certificates of a cluster that uses TLS.',
+  [init, issue, revokeCommand, show],
+);
 
 function reportLines({ file, id, hosts, from, until, daysLeft, signedBy, fingerprint, key }: Report): string[] {
   const left = daysLeft < 0 ? 'expired' : `${daysLeft} days left`;

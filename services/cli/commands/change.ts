@@ -22,39 +22,105 @@ import {
   warningsOf,
   formatChangeTime,
 } from '../../../shared/ops/configuration/words.ts';
-import { OK, parseNumber } from '../context.ts';
+import { OK } from '../context.ts';
 import type { Context } from '../context.ts';
 import { EXIT, PartialError } from '../exit.ts';
 import { UsageError } from '../../../shared/ops/usage.ts';
 import { requireYes } from '../io.ts';
 import { showLine } from '../../../shared/ops/text.ts';
-
-export interface ChangeOptions {
-  readonly data?: string;
-  readonly address?: string;
-  /** Further changes in the same step: lists with commas. */
-  readonly replace?: string;
-  readonly add?: string;
-  readonly remove?: string;
-  readonly quorum?: string;
-  readonly yes?: boolean;
-  readonly force?: boolean;
-  readonly dryRun?: boolean;
-}
+import { InvalidArgumentError } from '@commander-js/extra-typings';
+import { START } from '../../../shared/client/local-ports.ts';
+import { clusterCommand, group } from '../declare.ts';
+import { syntax } from '../flags.ts';
+import type { FlagsOf } from '../flags.ts';
+import { parseNumber } from '../parse.ts';
+import { createOutput } from '../output.ts';
 
 export type Verb = 'replace' | 'add' | 'remove' | 'quorum';
 
 /** Progress is printed no more often. Milliseconds. */
 const TELL_MS = 1_000;
 
-export async function change(verb: Verb, args: readonly string[], options: ChangeOptions, context: Context) {
-  const { io, json } = context;
+const CHANGE_FLAGS = syntax()
+  .option(
+    '--address <host:port>',
+    'where the other members reach the new acceptor (default: where they expect it)',
+    once,
+  )
+  .option('--replace <list>', 'in the same step, replace these acceptors: ID[=HOST:PORT],…', joinWithCommas)
+  .option('--add <list>', 'in the same step, add these acceptors: ID[=HOST:PORT],…', joinWithCommas)
+  .option('--remove <list>', 'in the same step, remove these acceptors: ID,…', joinWithCommas)
+  .option('--quorum <system>', 'in the same step, set the quorum system (see synodctl quorum)', once)
+  .option('--dry-run', 'only explain what would change')
+  .option('--yes', 'do not ask for confirmation')
+  .option('--force', 'continue even if some members cannot reach the acceptors that they will need')
+  .option('--secret <secret>', "the secret of another user's local cluster (SYNOD_SECRET is safer)")
+  .option('--data <dir>', `instead of --secret: the data directory of ${START}, which holds the secret`);
+
+type ChangeFlags = FlagsOf<typeof CHANGE_FLAGS>;
+
+/** All flags of a change, except the one that repeats the command, and except `--address` if the command names no new acceptor. */
+function changeFlags(verb: Verb): typeof CHANGE_FLAGS {
+  const omitted: readonly string[] = verb === 'replace' || verb === 'add' ? [verb] : [verb, 'address'];
+  const flags = syntax<ChangeFlags>();
+  for (const option of CHANGE_FLAGS.options) if (!omitted.includes(option.name())) flags.addOption(option);
+  return flags;
+}
+
+function joinWithCommas(list: string, earlier?: string): string {
+  return earlier === undefined ? list : `${earlier},${list}`;
+}
+
+function once(value: string, earlier?: string): string {
+  if (earlier !== undefined) throw new InvalidArgumentError(`It was already given, as ${earlier}.`);
+  return value;
+}
+
+export const acceptorCommands = group('acceptor', 'Replace, add and remove acceptors while the cluster runs.', [
+  clusterCommand({
+    name: 'replace',
+    summary: 'Replace an acceptor that has lost its disk.',
+    details: 'Start it first, with the same id and an empty data directory.',
+    examples: ['synodctl acceptor replace 3', 'synodctl acceptor replace 3 --address other-host:7101'],
+    takes: changeFlags('replace').argument('<id...>'),
+    run: ([ids], flags, context) => change('replace', ids, flags, context),
+  }),
+  clusterCommand({
+    name: 'add',
+    summary: 'Add acceptors to the cluster.',
+    details: 'Start them first, with empty data directories.',
+    examples: [
+      'synodctl acceptor add 4 --address host-4:7101 --quorum sizes:3,2',
+      'synodctl acceptor add 4=host-4:7101 5=host-5:7101',
+    ],
+    takes: changeFlags('add').argument('<id...>'),
+    run: ([ids], flags, context) => change('add', ids, flags, context),
+  }),
+  clusterCommand({
+    name: 'remove',
+    summary: 'Remove acceptors from the cluster, whether they are running or not.',
+    examples: ['synodctl acceptor remove 4 5', 'synodctl acceptor remove 2 --add 4=host-4:7101'],
+    takes: changeFlags('remove').argument('<id...>'),
+    run: ([ids], flags, context) => change('remove', ids, flags, context),
+  }),
+]);
+
+export const setQuorumCommand = clusterCommand({
+  name: 'set',
+  summary: 'Change the quorum system of the running cluster.',
+  examples: ['synodctl quorum set sizes:4,2', 'synodctl quorum set majority --remove 4'],
+  takes: changeFlags('quorum').argument('<system>'),
+  run: (args, flags, context) => change('quorum', args, flags, context),
+});
+
+async function change(verb: Verb, args: readonly string[], options: ChangeFlags, context: Context): Promise<number> {
+  const { io, print } = context;
   const wish = wishOf(verb, args, options);
   const acceptors = acceptorsOf(context, io.signal);
   const planned = await acceptors.plan(await withLocalAddresses(wish, acceptors, context));
   const plan = 'successor' in planned ? await examinePlan(planned, context) : planned;
-  if (json) io.out(JSON.stringify('successor' in plan ? plannedJson(plan) : { stage: 'found', configuration: plan }));
-  else for (const line of 'successor' in plan ? planLines(plan) : foundLines(plan, wish)) io.out(showLine(line));
+  if ('successor' in plan) print(plannedJson(plan), () => planLines(plan).map(showLine));
+  else print({ stage: 'found', configuration: plan }, () => foundLines(plan, wish).map(showLine));
   if (options.dryRun === true) return OK;
   await carryOut(plan, acceptors, options, context);
   return OK;
@@ -66,18 +132,18 @@ export async function changeAcceptors(
   { force }: { readonly force: boolean },
   context: Context,
 ): Promise<void> {
-  const { io, json } = context;
+  const { io, print } = context;
   const acceptors = acceptorsOf(context, io.signal);
   const planned = await acceptors.plan(wish);
   const plan = 'successor' in planned ? await examinePlan(planned, context) : planned;
-  if ('successor' in plan && !json) for (const warning of warningsOf(plan)) io.out(showLine(`Warning: ${warning}`));
-  await carryOut(plan, acceptors, { yes: true, force }, context);
+  if ('successor' in plan) print([], () => warningsOf(plan).map((warning) => showLine(`Warning: ${warning}`)));
+  await carryOut(plan, acceptors, { yes: true, ...(force && { force }) }, context);
 }
 
 async function carryOut(
   plan: Plan | Configuration,
   acceptors: Acceptors,
-  options: ChangeOptions,
+  options: ChangeFlags,
   context: Context,
 ): Promise<void> {
   const { io } = context;
@@ -95,22 +161,36 @@ async function carryOut(
   }
 }
 
-export async function configurationHistory(context: Context): Promise<number> {
-  const { history, proposed } = await acceptorsOf(context, context.io.signal).look();
-  const { io, json } = context;
-  const jsonOf = (each: Configuration): string => JSON.stringify({ ...each, changed: changeText(history, each) });
-  for (const line of json ? history.map(jsonOf) : historyLines(history)) io.out(line);
-  if (proposed !== undefined)
-    io.err(
-      showLine(
-        `A further change has votes, and is not known to be agreed: ${changeText(history, proposed)}, by ${proposed.by}`,
-      ),
+const configurationHistory = clusterCommand({
+  name: 'history',
+  summary: 'Show who changed the acceptors, how and when: the last 32 configurations.',
+  examples: ['synodctl configuration history'],
+  takes: syntax(),
+  async run(_args, _flags, context) {
+    const { history, proposed } = await acceptorsOf(context, context.io.signal).look();
+    const { io, print } = context;
+    print(
+      history.map((each) => ({ ...each, changed: changeText(history, each) })),
+      () => historyLines(history),
     );
-  return OK;
-}
+    if (proposed !== undefined)
+      io.err(
+        showLine(
+          `A further change has votes, and is not known to be agreed: ${changeText(history, proposed)}, by ${proposed.by}`,
+        ),
+      );
+    return OK;
+  },
+});
+
+export const configurationCommands = group(
+  'configuration',
+  'Show past changes of the acceptors and of the quorum system.',
+  [configurationHistory],
+);
 
 /** Throws UsageError. */
-export function wishOf(verb: Verb, args: readonly string[], options: ChangeOptions): Wish {
+export function wishOf(verb: Verb, args: readonly string[], options: ChangeFlags): Wish {
   const listed = (kind: Exclude<Verb, 'quorum'>): string[] =>
     [...(kind === verb ? args : []), options[kind] ?? []].flat().flatMap((each) => each.split(','));
   const { address } = options;
@@ -161,7 +241,7 @@ function foundLines(last: Configuration, { replace = [] }: Wish): string[] {
 async function agree(
   plan: Plan,
   acceptors: Acceptors,
-  { yes, force }: ChangeOptions,
+  { yes, force }: ChangeFlags,
   { io }: Context,
 ): Promise<Configuration> {
   const [unreached] = plan.unreached ?? [];
@@ -186,28 +266,26 @@ async function agree(
 }
 
 /** Prints each stage once, and what is being copied whenever that changes. */
-function teller(chosen: Configuration, { data }: ChangeOptions, { io, json, endpoints }: Context): OnProgress {
+function teller(chosen: Configuration, { data }: ChangeFlags, context: Context): OnProgress {
+  const { io, print, endpoints } = context;
   const { number } = chosen;
   const own = localClusters().find(({ portBase }) => portBase === endpoints.portBase);
   const local = endpoints.portBase === undefined ? undefined : { data: data ?? own?.data };
-  const tell = seldom(io.out);
+  const printProgress = createOutput(context, { ...io, out: seldom(io.out) }).print;
   const linesOf = progressLines();
   let isClosed = false;
-  if (json) io.out(JSON.stringify({ stage: 'agreed', number, configuration: chosen }));
-  else io.out(`agreed   configuration ${number} (${chosen.id})`);
+  print({ stage: 'agreed', number, configuration: chosen }, () => `agreed   configuration ${number} (${chosen.id})`);
   return (progress, view) => {
     const { stage, members } = progress;
     if (!isClosed && stage !== 'agreed') {
       isClosed = true;
-      if (json) io.out(JSON.stringify({ stage: 'closed', number }));
-      else io.out(`closed   configuration ${number - 1} decides nothing any more`);
+      print({ stage: 'closed', number }, () => `closed   configuration ${number - 1} decides nothing any more`);
     }
     if (stage !== 'done') {
       const step = isClosed ? 'copying' : 'closing';
       const text = linesOf(members, performance.now()).map(showLine).join('\n');
-      tell(json ? JSON.stringify({ stage: step, number, members }) : `${step}  ${text}`);
-    } else if (json) io.out(JSON.stringify({ stage, number, members }));
-    else for (const line of doneLines(chosen, view, progress, local)) io.out(showLine(line));
+      printProgress({ stage: step, number, members }, () => `${step}  ${text}`);
+    } else print({ stage, number, members }, () => doneLines(chosen, view, progress, local).map(showLine));
   };
 }
 

@@ -9,19 +9,37 @@ import { withPresentAcceptors } from '../../../shared/ops/gather.ts';
 import { showName } from '../../../shared/ops/text.ts';
 import { UsageError } from '../../../shared/ops/usage.ts';
 import { OK } from '../context.ts';
-import type { CommonOptions, Context } from '../context.ts';
+import type { Context } from '../context.ts';
 import { TerminalTeller } from '../demo/teller.ts';
 import { EXIT, PartialError } from '../exit.ts';
 import { renderSvg } from '../trace/svg.ts';
 import { requireSvgFile, writeSvgFile } from '../trace/svg-file.ts';
+import { clusterCommand, group } from '../declare.ts';
+import { syntax } from '../flags.ts';
 
-export interface DemoOptions extends CommonOptions {
-  readonly fast?: boolean;
-  readonly svg?: string;
-}
+export const demoCommands = group(
+  'demo',
+  'Demonstrate Paxos on the running cluster, and explain what its members do; for clusters started with --faults.',
+  Object.entries(DEMOS).map(([name, { about }]) =>
+    clusterCommand({
+      name,
+      summary: about.en,
+      examples: [`synodctl demo ${name}`, `synodctl demo ${name} --fast`],
+      takes: syntax()
+        .option('--fast', 'do not pause for reading')
+        .option('--svg <file>', 'write a chart of the messages to this SVG file at the end'),
+      run: (_args, flags, context) => demo(name, flags, context),
+    }),
+  ),
+);
 
 /** Plays a demonstration. Throws a PartialError if the events contradict its text. `kill`: see Stage. */
-export async function demo(name: string, options: DemoOptions, given: Context, kill?: Kill): Promise<number> {
+export async function demo(
+  name: string,
+  options: { readonly fast?: boolean; readonly svg?: string },
+  given: Context,
+  kill?: Kill,
+): Promise<number> {
   const found = Object.hasOwn(DEMOS, name) ? DEMOS[name] : undefined;
   if (found === undefined)
     throw new UsageError(`there is no demonstration ${showName(name)}; there are ${Object.keys(DEMOS).join(', ')}`);

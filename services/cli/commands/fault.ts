@@ -5,8 +5,8 @@ import { faults } from '../../../shared/client/faults.ts';
 import { ClientError } from '../../../shared/client/index.ts';
 import type { FaultAction, FaultDirection, FaultPeer, FaultsInForce, NewFault } from '../../../shared/client/faults.ts';
 import { actionText, FAULT_LIMITS, peersText } from '../../../shared/wire/codec/fault.ts';
-import { OK, parseDuration } from '../context.ts';
-import type { CommonOptions, Context } from '../context.ts';
+import { OK } from '../context.ts';
+import type { Context } from '../context.ts';
 import { Endpoints } from '../../../shared/ops/endpoints.ts';
 import type { Place } from '../../../shared/ops/endpoints.ts';
 import { EXIT } from '../exit.ts';
@@ -18,13 +18,10 @@ import { ageText, countText, showLine } from '../../../shared/ops/text.ts';
 import { withPresentAcceptors } from '../../../shared/ops/gather.ts';
 import { isDown } from '../../../shared/ops/reach.ts';
 import { requireSomebody } from './status.ts';
-
-export interface FaultOptions extends CommonOptions {
-  readonly for?: string;
-  readonly jitter?: string;
-  readonly oneWay?: boolean;
-  readonly bothWays?: boolean;
-}
+import { clusterCommand, group } from '../declare.ts';
+import { syntax } from '../flags.ts';
+import type { FlagsOf } from '../flags.ts';
+import { duration } from '../parse.ts';
 
 /** What one member is asked to make. */
 interface Part {
@@ -40,34 +37,68 @@ interface Reply<T> {
   readonly error?: unknown;
 }
 
+const FOR_FLAG = syntax().option(
+  '--for <time>',
+  'how long the fault lasts, such as 10s (default: until it is healed)',
+  duration('--for', 1, FAULT_LIMITS.forMsMax),
+);
+const DIRECTED_FLAGS = syntax(FOR_FLAG).option('--both-ways', 'also affect messages from the second side to the first');
+
 /** `partition A from C`: both sides make it, so that either alone is enough. */
-export async function partition(words: readonly string[], options: FaultOptions, context: Context): Promise<number> {
-  const { left, right } = readSides(words, 'from', await membersOf(words, context));
-  const oneWay = options.oneWay ?? false;
-  const parts = [...partsAt(left, right, oneWay ? 'out' : 'both'), ...partsAt(right, left, oneWay ? 'in' : 'both')];
-  return make({ kind: 'cut' }, parts, options, context, (took) => {
-    const pairs = left.flatMap((a) => right.map((b) => [a.name, b.name] as const));
-    return pairs.filter(([a, b]) => !took.has(a) && !took.has(b)).map(([a, b]) => `${a} from ${b}`);
-  });
-}
+const partition = clusterCommand({
+  name: 'partition',
+  summary: 'Cut members off from one another: A[,B…] from C[,D…].',
+  examples: [
+    'synodctl fault partition acceptor-1 from proposer-1,proposer-2',
+    'synodctl fault partition proposer-1,acceptor-1 from all --for 10s',
+    'synodctl fault partition acceptor-1 from learners --one-way',
+  ],
+  takes: syntax(FOR_FLAG)
+    .argument('<who...>')
+    .option('--one-way', 'drop only messages from the first side to the second'),
+  async run([words], options, context) {
+    const { left, right } = readSides(words, 'from', await membersOf(words, context));
+    const oneWay = options.oneWay ?? false;
+    const parts = [...partsAt(left, right, oneWay ? 'out' : 'both'), ...partsAt(right, left, oneWay ? 'in' : 'both')];
+    return make({ kind: 'cut' }, parts, options, context, (took) => {
+      const pairs = left.flatMap((a) => right.map((b) => [a.name, b.name] as const));
+      return pairs.filter(([a, b]) => !took.has(a) && !took.has(b)).map(([a, b]) => `${a} from ${b}`);
+    });
+  },
+});
 
-export function drop(words: readonly string[], options: FaultOptions, context: Context): Promise<number> {
-  const [share = '', ...rest] = words;
-  return onTheWay({ kind: 'drop', share: readShare(share) }, rest, options, context);
-}
+const drop = clusterCommand({
+  name: 'drop',
+  summary: 'Drop a share of the messages: SHARE A[,B…] to C[,D…].',
+  examples: ['synodctl fault drop 30% proposers to acceptor-1'],
+  takes: syntax(DIRECTED_FLAGS).argument('<share>', 'such as 30% or 0.3', readShare).argument('<who...>'),
+  run([share, words], options, context) {
+    return onTheWay({ kind: 'drop', share }, words, options, context);
+  },
+});
 
-export function delay(words: readonly string[], options: FaultOptions, context: Context): Promise<number> {
-  const [ms = '', ...rest] = words;
-  const max = FAULT_LIMITS.delayMsMax;
-  const jitterMs = options.jitter === undefined ? 0 : parseDuration(options.jitter, '--jitter', 0, max);
-  return onTheWay({ kind: 'delay', ms: parseDuration(ms, 'TIME', 1, max), jitterMs }, rest, options, context);
-}
+const delay = clusterCommand({
+  name: 'delay',
+  summary: 'Delay messages without reordering them: TIME A[,B…] to C[,D…].',
+  examples: ['synodctl fault delay 50ms --jitter 20ms proposer-1 to acceptors'],
+  takes: syntax(DIRECTED_FLAGS)
+    .argument('<time>', 'such as 50ms', duration('TIME', 1, FAULT_LIMITS.delayMsMax))
+    .argument('<who...>')
+    .option(
+      '--jitter <time>',
+      'add a random delay of up to this time to each message',
+      duration('--jitter', 0, FAULT_LIMITS.delayMsMax),
+    ),
+  run([ms, words], options, context) {
+    return onTheWay({ kind: 'delay', ms, jitterMs: options.jitter ?? 0 }, words, options, context);
+  },
+});
 
 /** Senders make it: made at both ends it would count twice. Clients are asked for nothing, so whom they call makes theirs. */
 async function onTheWay(
   action: FaultAction,
   words: readonly string[],
-  options: FaultOptions,
+  options: FlagsOf<typeof DIRECTED_FLAGS>,
   context: Context,
 ): Promise<number> {
   const { left, right } = readSides(words, 'to', await membersOf(words, context));
@@ -119,12 +150,12 @@ function partsAt(members: readonly Named[], others: readonly Named[], direction:
 async function make(
   action: FaultAction,
   parts: readonly Part[],
-  options: FaultOptions,
+  options: FlagsOf<typeof FOR_FLAG>,
   context: Context,
   missing: (took: ReadonlySet<string>) => string[],
 ): Promise<number> {
   const id = randomBytes(3).toString('hex');
-  const forMs = options.for === undefined ? 0 : parseDuration(options.for, '--for', 1, FAULT_LIMITS.forMsMax);
+  const forMs = options.for ?? 0;
   if (parts.length === 0) throw new UsageError('only clients are named, and nobody who could make the fault');
   requireSomebody(context);
   // A member that is on the way in and out of it makes two faults; the second has an id of its own.
@@ -154,83 +185,92 @@ interface Made {
   readonly missing: readonly string[];
 }
 
-function report({ io, json }: Context, made: Made, failed: readonly Reply<unknown>[]): void {
+function report({ io, json, print }: Context, made: Made, failed: readonly Reply<unknown>[]): void {
   const { id, action, forMs, took, missing } = made;
   const without = failed.map(({ name, error }) => ({ member: name, why: messageOf(error) }));
-  if (json) {
-    io.out(JSON.stringify({ id, ...action, forMs, took, missing, without }));
-    return;
-  }
+
   const until = forMs === 0 ? `until synodctl fault heal ${id}` : `for ${ageText(forMs)}`;
-  io.out(`fault ${id}: ${actionText(action)}, ${until}; in force at ${took.join(', ')}`);
+  print(
+    { id, ...action, forMs, took, missing, without },
+    () => `fault ${id}: ${actionText(action)}, ${until}; in force at ${took.join(', ')}`,
+  );
+  if (json) return;
   for (const { member, why } of without) io.err(showLine(`without ${member}: ${why}`));
   if (missing.length > 0)
     io.err(`not in force for ${missing.join(', ')}; what is in force stays so until it is healed`);
 }
 
 /** `heal [id…]`: everywhere at once. A member that is down has no faults any more. */
-export async function heal(ids: readonly string[], context: Context): Promise<number> {
-  const all = ids.flatMap((id) => [id, `${id}.in`]);
-  const { timeoutMs, tls } = context;
-  const asked = await askAll(context, async (address) => {
-    context.io.changing?.();
-    const [healed, memberId] = await Promise.all([
-      faults.heal(address, all, timeoutMs, tls),
-      // Only for the name.
-      faults.list(address, timeoutMs, tls).then(
-        ({ memberId: id }) => id,
-        () => undefined,
-      ),
-    ]);
-    return { healed, memberId };
-  });
-  const rows = asked.answered.map(({ name, answer }) => ({
-    member: name,
-    healed: [...new Set(answer.healed.map(({ id }) => id))],
-  }));
-  if (context.json) for (const row of rows) context.io.out(JSON.stringify(row));
-  else {
-    const healed = rows.filter((row) => row.healed.length > 0);
-    for (const { member, healed: gone } of healed) context.io.out(`healed at ${member}: ${gone.join(', ')}`);
-    if (healed.length === 0)
-      context.io.out(
-        `${ids.length === 0 ? 'There was nothing to heal' : 'No such fault is in force'}${whereText(asked)}.`,
-      );
-  }
-  return withoutSome(asked, context);
-}
+const heal = clusterCommand({
+  name: 'heal',
+  summary: 'End the given faults, or all faults, at every member.',
+  examples: ['synodctl fault heal', 'synodctl fault heal 3f9a01'],
+  takes: syntax().argument('[id...]'),
+  async run([ids], _flags, context) {
+    const all = ids.flatMap((id) => [id, `${id}.in`]);
+    const { timeoutMs, tls } = context;
+    const asked = await askAll(context, async (address) => {
+      context.io.changing?.();
+      const [healed, memberId] = await Promise.all([
+        faults.heal(address, all, timeoutMs, tls),
+        // Only for the name.
+        faults.list(address, timeoutMs, tls).then(
+          ({ memberId: id }) => id,
+          () => undefined,
+        ),
+      ]);
+      return { healed, memberId };
+    });
+    const rows = asked.answered.map(({ name, answer }) => ({
+      member: name,
+      healed: [...new Set(answer.healed.map(({ id }) => id))],
+    }));
+    context.print(rows, () => {
+      const healed = rows.filter((row) => row.healed.length > 0);
+      if (healed.length > 0) return healed.map((row) => `healed at ${row.member}: ${row.healed.join(', ')}`);
+      return `${ids.length === 0 ? 'There was nothing to heal' : 'No such fault is in force'}${whereText(asked)}.`;
+    });
+    return withoutSome(asked, context);
+  },
+});
 
 /** `list`: one row for each fault of each member. */
-export async function list(context: Context): Promise<number> {
-  const asked = await askAll(context, (address) => faults.list(address, context.timeoutMs, context.tls));
-  const all = asked.answered.flatMap(({ name, answer }) =>
-    answer.faults.map((fault) => ({ member: name, ...fault, ...countsOf(answer) })),
-  );
-  // One member may answer at two addresses.
-  const rows = [...new Map(all.map((row) => [`${row.member} ${row.id}`, row])).values()];
-  if (context.json) for (const row of rows) context.io.out(JSON.stringify(row));
-  else if (rows.length === 0) context.io.out(`No faults are in force${whereText(asked)}.`);
-  else {
-    const count = new Set(rows.map(({ id }) => id.replace(/\.in$/, ''))).size;
-    const where = countText(new Set(rows.map(({ member }) => member)).size, 'member');
-    const [is, it] = count === 1 ? ['is', 'it'] : ['are', 'them'];
-    const sheet = new Sheet(context.io);
-    sheet.say(`${countText(count, 'fault')} ${is} in force at ${where}; synodctl fault heal ends ${it}.`);
-    sheet.say('');
-    const shown = rows.map((row) => ({
-      cells: [
-        row.member,
-        row.id,
-        row.forMs === 0 ? 'no end' : ageText(row.forMs),
-        String(row.messagesDropped),
-        String(row.messagesDelayed),
-        `${actionText(row.action)} ${{ in: 'from', out: 'to', both: 'from and to' }[row.direction]} ${peersText(row.peers)}`,
-      ],
-    }));
-    sheet.table(['member', 'id', 'left', 'lost', 'held', 'what'], shown, { long: 'what' });
-  }
-  return withoutSome(asked, context);
-}
+const list = clusterCommand({
+  name: 'list',
+  summary: 'List the active faults of each member.',
+  examples: ['synodctl fault list'],
+  takes: syntax(),
+  async run(_args, _flags, context) {
+    const asked = await askAll(context, (address) => faults.list(address, context.timeoutMs, context.tls));
+    const all = asked.answered.flatMap(({ name, answer }) =>
+      answer.faults.map((fault) => ({ member: name, ...fault, ...countsOf(answer) })),
+    );
+    // One member may answer at two addresses.
+    const rows = [...new Map(all.map((row) => [`${row.member} ${row.id}`, row])).values()];
+    context.print(rows, () => {
+      if (rows.length === 0) return `No faults are in force${whereText(asked)}.`;
+      const count = new Set(rows.map(({ id }) => id.replace(/\.in$/, ''))).size;
+      const where = countText(new Set(rows.map(({ member }) => member)).size, 'member');
+      const [is, it] = count === 1 ? ['is', 'it'] : ['are', 'them'];
+      const sheet = new Sheet(context.io);
+      sheet.paragraph(`${countText(count, 'fault')} ${is} in force at ${where}; synodctl fault heal ends ${it}.`);
+      sheet.paragraph('');
+      const shown = rows.map((row) => ({
+        cells: [
+          row.member,
+          row.id,
+          row.forMs === 0 ? 'no end' : ageText(row.forMs),
+          String(row.messagesDropped),
+          String(row.messagesDelayed),
+          `${actionText(row.action)} ${{ in: 'from', out: 'to', both: 'from and to' }[row.direction]} ${peersText(row.peers)}`,
+        ],
+      }));
+      sheet.table(['member', 'id', 'left', 'lost', 'held', 'what'], shown, { long: 'what' });
+      return sheet.lines;
+    });
+    return withoutSome(asked, context);
+  },
+});
 
 function countsOf({ messagesDropped, messagesDelayed }: FaultsInForce): Omit<FaultsInForce, 'faults' | 'memberId'> {
   return { messagesDropped, messagesDelayed };
@@ -296,3 +336,9 @@ function readShare(given: string): number {
   if (share > 0 && share <= 1) return share;
   throw new UsageError(`SHARE must be above 0 and at most 100%, such as 30% or 0.3, not ${JSON.stringify(given)}`);
 }
+
+export const faultCommands = group(
+  'fault',
+  'Cut, drop or delay messages between members; for clusters started with --faults.',
+  [partition, drop, delay, heal, list],
+);

@@ -73,25 +73,24 @@ export async function explain(
     throw notFound(id, told, learners.map((each) => learnerText(each, null)).join('; ') || 'no learner was searched');
   const acceptors = await askAcceptors(log, context);
   const shown = row?.id ?? idText(id);
-  if (context.json) {
-    const proposal = row === undefined ? null : historyJson(row);
-    const proposers = told.map(({ proposer, trouble }) => ({ proposer, trouble: trouble ?? null }));
-    context.io.out(JSON.stringify({ id: shown, log, slot, proposal, proposers, learners, acceptors }));
-    return OK;
-  }
-  const out = (line: string): void => {
-    context.io.out(showLine(line));
-  };
-  out(`proposal ${shown} in log ${showName(log)}${row === undefined ? '' : `, ${kindText(row)}`}`);
-  if (row === undefined) out('  no proposer remembers it any more:');
-  for (const line of row === undefined
-    ? told.map(keptText)
-    : row.sendings.map((each) => sendingText(each, row.protocol)))
-    out(`  ${line}`);
-  if (row !== undefined) for (const each of told) if (each.last === undefined) out(`  ${keptText(each)}`);
-  out(verdict(row, slot, learners));
-  for (const learner of learners) out(`  ${learnerText(learner, slot)}`);
-  for (const acceptor of acceptors) out(`  ${acceptorText(acceptor, slot)}`);
+  const proposal = row === undefined ? null : historyJson(row);
+  const proposers = told.map(({ proposer, trouble }) => ({ proposer, trouble: trouble ?? null }));
+  context.print({ id: shown, log, slot, proposal, proposers, learners, acceptors }, () => {
+    const atProposers =
+      row === undefined
+        ? ['no proposer remembers it any more:', ...told.map(keptText)]
+        : [
+            ...row.sendings.map((each) => sendingText(each, row.protocol)),
+            ...told.filter(({ last }) => last === undefined).map(keptText),
+          ];
+    return [
+      `proposal ${shown} in log ${showName(log)}${row === undefined ? '' : `, ${kindText(row)}`}`,
+      ...atProposers.map((line) => `  ${line}`),
+      verdict(row, slot, learners),
+      ...learners.map((learner) => `  ${learnerText(learner, slot)}`),
+      ...acceptors.map((acceptor) => `  ${acceptorText(acceptor, slot)}`),
+    ].map(showLine);
+  });
   return OK;
 }
 

@@ -8,6 +8,7 @@ import { EntryKind } from '../../../shared/wire/gen/synod/v1/values.ts';
 import { sendingOf } from '../../../shared/ops/history.ts';
 import type { Sending } from '../../../shared/ops/history.ts';
 import { showName, timeText } from '../../../shared/ops/text.ts';
+import type { Row, Tone } from '../sheet.ts';
 
 /** How it was proposed; a log's leader may have taken it all the same. */
 export function protocolOf({ protocol }: Pick<ProposalRecord, 'protocol'>): Protocol {
@@ -113,14 +114,24 @@ export function historyJson({ id, log, kind, protocol, best, told, sendings }: H
 
 export const HISTORY_HEAD = ['time', 'id', 'log', 'outcome', 'slot', 'ms', 'leader', 'notes'];
 
-export function historyCells(row: HistoryRow): string[] {
+const END_TONES: Readonly<Record<ProposalEnd, Tone>> = {
+  chosen: 'good',
+  known: 'good',
+  timeout: 'doubtful',
+  refused: 'bad',
+};
+
+export function historyCells(row: HistoryRow): Row['cells'] {
   const { best, told } = row;
   const shown = told ?? best;
   return [
     timeText(shown.at),
     formatProposalId(row, 8),
     showName(row.log),
-    best.end === 'refused' || best.end === 'timeout' ? `${best.end}, ${best.outcome ?? 'unknown'}` : best.end,
+    {
+      text: best.end === 'refused' || best.end === 'timeout' ? `${best.end}, ${best.outcome ?? 'unknown'}` : best.end,
+      tone: END_TONES[best.end],
+    },
     best.slot === null ? '–' : String(best.slot),
     shown.ms.toFixed(1),
     best.leader === null ? '–' : String(best.leader),

@@ -7,55 +7,71 @@ import { logName } from '../../../shared/wire/codec/fields.ts';
 import { PROPOSAL_ENDS } from '../../../shared/wire/codec/history.ts';
 import type { ProposalCount } from '../../../shared/wire/gen/synod/v1/history.ts';
 import type { HistoryRequest } from '../../../shared/wire/gen/synod/v1/proposer_service.ts';
-import { OK, parseNumber } from '../context.ts';
-import type { CommonOptions, Context } from '../context.ts';
+import { OK } from '../context.ts';
+import type { Context } from '../context.ts';
 import { UsageError } from '../../../shared/ops/usage.ts';
 import { Sheet } from '../sheet.ts';
 import { ROLES } from '../../../shared/ops/endpoints.ts';
 import { withOwnIds } from '../../../shared/ops/gather.ts';
 import { refusalOf } from '../../../shared/ops/history.ts';
-import { showLine } from '../../../shared/ops/text.ts';
+import { showLine, readName } from '../../../shared/ops/text.ts';
 import { askAll, keptText } from './history-ask.ts';
 import type { Told } from './history-ask.ts';
 import { explain } from './history-explain.ts';
 import { HISTORY_HEAD, historyCells, historyJson, historyRows, isOpened, protocolOf } from './history-rows.ts';
 import type { HistoryRow } from './history-rows.ts';
+import { clusterCommand } from '../declare.ts';
+import { syntax } from '../flags.ts';
+import { wholeNumber } from '../parse.ts';
 
-export interface HistoryOptions extends CommonOptions {
-  readonly log?: string;
-  readonly id?: string;
-  readonly slot?: string;
-  readonly limit?: string;
-  readonly all?: boolean;
-}
-
-const LIMIT = 20;
 const LIMIT_MAX = 10_000;
 
-export async function history(options: HistoryOptions, given: Context): Promise<number> {
-  const limit = options.limit === undefined ? LIMIT : parseNumber(options.limit, '--limit', 1, LIMIT_MAX);
-  const slot = options.slot === undefined ? undefined : parseNumber(options.slot, '--slot', 0);
-  if (slot !== undefined && options.log === undefined)
-    throw new UsageError('--slot needs --log: every log has such a slot');
-  const log = options.log === undefined ? undefined : logName(options.log);
-  const id = options.id === undefined ? undefined : readId(options.id);
-  const request = requestOf({ log, slot, id });
-  const all = options.all ?? id !== undefined;
-  const context = await withOwnIds(given, id === undefined ? ['proposer'] : ROLES);
-  // A proposal that was forwarded has two records.
-  const told = await askAll(
-    context,
-    request,
-    id === undefined ? 2 * limit : LIMIT_MAX,
-    (record) => all || !isOpened(record),
-  );
-  const rows = historyRows(told).filter((row) => id === undefined || row.client.startsWith(id.client));
-  if (id !== undefined) return explain(id, oneOf(rows, id), log, told, context);
-  // Without a quorum, a client's first proposal fails while its session is opened, and leaves no other record.
-  const shown = rows.filter(({ kind, best }) => all || kind !== 'session' || best.code !== null);
-  print(shown.slice(-limit), told, context, noneText(log, slot, rows.length > 0));
-  return OK;
-}
+export const historyCommand = clusterCommand({
+  name: 'history',
+  summary: 'Show the outcome of recent proposals, or the details of one.',
+  examples: [
+    'synodctl history --log orders',
+    'synodctl history --id 0da05b6e:1007:1',
+    'synodctl history --log orders --slot 17',
+  ],
+  takes: syntax()
+    .option('-l, --log <name>', 'show only this log', readName)
+    .option(
+      '--id <id>',
+      'explain one proposal: CLIENT:SESSION:SEQUENCE, or CLIENT for a decree; also asks the learners and acceptors',
+      readId,
+    )
+    .option(
+      '--slot <slot>',
+      'show only proposals that were chosen or sent in this slot; needs --log',
+      wholeNumber('--slot', 0),
+    )
+    .option('--limit <n>', 'show at most this many proposals, the newest', wholeNumber('--limit', 1, LIMIT_MAX), 20)
+    .option('--all', 'include session openings that succeeded'),
+  async run(_args, options, given) {
+    const { limit, slot, id } = options;
+    if (slot !== undefined && options.log === undefined)
+      throw new UsageError('--slot needs --log: every log has such a slot');
+    const log = options.log === undefined ? undefined : logName(options.log);
+
+    const request = requestOf({ log, slot, id });
+    const all = options.all ?? id !== undefined;
+    const context = await withOwnIds(given, id === undefined ? ['proposer'] : ROLES);
+    // A proposal that was forwarded has two records.
+    const told = await askAll(
+      context,
+      request,
+      id === undefined ? 2 * limit : LIMIT_MAX,
+      (record) => all || !isOpened(record),
+    );
+    const rows = historyRows(told).filter((row) => id === undefined || row.client.startsWith(id.client));
+    if (id !== undefined) return explain(id, oneOf(rows, id), log, told, context);
+    // Without a quorum, a client's first proposal fails while its session is opened, and leaves no other record.
+    const shown = rows.filter(({ kind, best }) => all || kind !== 'session' || best.code !== null);
+    print(shown.slice(-limit), told, context, noneText(log, slot, rows.length > 0));
+    return OK;
+  },
+});
 
 /** `hasHidden`: there are records, but only of sessions that were opened. */
 function noneText(log: string | undefined, slot: number | undefined, hasHidden: boolean): string {
@@ -109,31 +125,29 @@ function oneOf(rows: readonly HistoryRow[], id: ProposalIdPrefix): HistoryRow | 
 }
 
 function print(rows: readonly HistoryRow[], told: readonly Told[], context: Context, ifNone: string): void {
-  const { io, json } = context;
   const counts = sumCounts(told);
-  if (json) {
-    for (const row of rows) io.out(JSON.stringify(historyJson(row)));
-    const proposers = told.map(({ proposer, last, trouble }) =>
-      last === undefined
-        ? { proposer, trouble }
-        : { proposer, ended: last.ended, kept: last.kept, keptMax: last.keptMax, uptimeMs: last.uptimeMs },
-    );
-    io.out(JSON.stringify({ counts, proposers }));
-    return;
-  }
-  if (rows.length === 0) io.out(ifNone);
-  else
-    new Sheet(io).table(
+  const proposers = told.map(({ proposer, last, trouble }) =>
+    last === undefined
+      ? { proposer, trouble }
+      : { proposer, ended: last.ended, kept: last.kept, keptMax: last.keptMax, uptimeMs: last.uptimeMs },
+  );
+  context.print([...rows.map(historyJson), { counts, proposers }], () => {
+    const sheet = new Sheet(context.io);
+    sheet.table(
       HISTORY_HEAD,
       rows.map((row) => ({ cells: historyCells(row) })),
-      { state: 'outcome' },
     );
-  io.out('');
-  io.out('Totals of all logs since each proposer started, including session openings:');
-  for (const line of counts.map(countText)) io.out(`  ${showLine(line)}`);
-  if (counts.length === 0)
-    io.out(told.some(({ last }) => last === undefined) ? '  none from the proposers that reported' : '  nothing yet');
-  for (const line of told.map(keptText)) io.out(`  ${showLine(line)}`);
+    const noCounts = told.some(({ last }) => last === undefined)
+      ? 'none from the proposers that reported'
+      : 'nothing yet';
+    const totals = [...(counts.length === 0 ? [noCounts] : counts.map(countText)), ...told.map(keptText)];
+    return [
+      ...(rows.length === 0 ? [ifNone] : sheet.lines),
+      '',
+      'Totals of all logs since each proposer started, including session openings:',
+      ...totals.map((line) => `  ${showLine(line)}`),
+    ];
+  });
 }
 
 interface CountRow {

@@ -21,13 +21,28 @@ import { showLine } from '../../../shared/ops/text.ts';
 import { UsageError } from '../../../shared/ops/usage.ts';
 import { OK } from '../context.ts';
 import { openCluster } from '../hosts/cluster.ts';
-import type { Cluster } from '../hosts/cluster.ts';
+import type { Cluster, ClusterOptions } from '../hosts/cluster.ts';
 import { describeSurvival, findGroup, idsIn, judgeLayout, readLayout } from '../hosts/layout.ts';
 import type { Layout } from '../hosts/layout.ts';
-import { changeHosts } from '../hosts/run.ts';
+import { changeHosts, HOST_CHANGE_FLAGS } from '../hosts/run.ts';
 import type { HostOptions } from '../hosts/run.ts';
 import { listNames } from '../hosts/steps.ts';
 import type { Io } from '../io.ts';
+import { command, group } from '../declare.ts';
+import { syntax, CLUSTER_FLAGS } from '../flags.ts';
+import { repeated } from '../parse.ts';
+
+export const DIR_HELP = 'the cluster directory made by synodctl init, which also has the addresses of the cluster';
+
+export const WITNESS_FLAG = syntax().option(
+  '--witness <[zone=]host>',
+  'a host that runs only an acceptor; can be repeated',
+  repeated(String),
+);
+
+const ADDING_FLAGS = syntax(HOST_CHANGE_FLAGS)
+  .requiredOption('--dir <dir>', DIR_HELP)
+  .option('--no-wait', 'only write the directories of the new members; start the members, then run the command again');
 
 /** The hosts of a cluster. The directory may have more members than the cluster while a change is not finished. */
 class Hosts {
@@ -37,7 +52,7 @@ class Hosts {
   readonly #isRevoked: (member: Member) => boolean;
   #lastId: number;
 
-  static async read(options: HostOptions, io: Io): Promise<Hosts> {
+  static async read(options: ClusterOptions, io: Io): Promise<Hosts> {
     const cluster = await openCluster(options, io);
     const isRevoked = cluster.directory === undefined ? () => false : await revokedMembers(cluster.directory);
     return new Hosts(cluster, await cluster.acceptors.look(), isRevoked);
@@ -96,53 +111,78 @@ class Hosts {
   }
 }
 
-export async function addHosts(args: readonly string[], options: HostOptions, io: Io): Promise<number> {
-  const group = options.group === undefined ? undefined : parseGroup(options.group);
-  const named = parseHosts(args, options.witness).map((each) => ({ ...each, group }));
-  if (named.length === 0) throw new UsageError('name at least one HOST or ZONE=HOST');
-  const hosts = await Hosts.read(options, io);
-  const add = named.flatMap((each) => hosts.place(each));
-  for (const { host } of named)
-    if (hosts.find(host).some(({ isJoining }) => isJoining !== true))
-      io.err(`${host} is a host of this cluster already, so it is only checked.`);
-  return changeHosts(hosts.cluster, hosts.layout, { add }, options);
-}
+const addCommand = command({
+  name: 'add',
+  summary: 'Add machines, each as HOST or ZONE=HOST.',
+  details: 'The command writes their directories, and waits until you have started them.',
+  examples: [
+    'synodctl host add --dir prod 10.0.0.4 10.0.0.5',
+    'synodctl host add --dir prod west=10.1.0.1 --witness cloud=10.2.0.1',
+  ],
+  takes: syntax(ADDING_FLAGS, WITNESS_FLAG)
+    .argument('[hosts...]')
+    .option('--group <name>', 'the group that their learners join (default: default)', parseGroup),
+  async run([args], options, { io }) {
+    const { group } = options;
+    const named = parseHosts(args, options.witness).map((each) => ({ ...each, group }));
+    if (named.length === 0) throw new UsageError('name at least one HOST or ZONE=HOST');
+    const hosts = await Hosts.read(options, io);
+    const add = named.flatMap((each) => hosts.place(each));
+    for (const { host } of named)
+      if (hosts.find(host).some(({ isJoining }) => isJoining !== true))
+        io.err(`${host} is a host of this cluster already, so it is only checked.`);
+    return changeHosts(hosts.cluster, hosts.layout, { add }, options);
+  },
+});
 
-export async function removeHosts(args: readonly string[], options: HostOptions, io: Io): Promise<number> {
-  const named = parseHosts(args);
-  const hosts = await Hosts.read(options, io);
-  return changeHosts(
-    hosts.cluster,
-    hosts.layout,
-    { remove: named.flatMap(({ host }) => hosts.require(host)) },
-    options,
-  );
-}
+const removeCommand = command({
+  name: 'remove',
+  summary: 'Remove machines from the cluster, whether they are running or not, and revoke their certificates.',
+  examples: ['synodctl host remove --dir prod 10.0.0.4 10.0.0.5'],
+  takes: syntax(HOST_CHANGE_FLAGS).argument('<hosts...>').requiredOption('--dir <dir>', DIR_HELP),
+  async run([args], options, { io }) {
+    const named = parseHosts(args);
+    const hosts = await Hosts.read(options, io);
+    return changeHosts(
+      hosts.cluster,
+      hosts.layout,
+      { remove: named.flatMap(({ host }) => hosts.require(host)) },
+      options,
+    );
+  },
+});
 
 /** The new host gets the roles and the group of the old one, and its zone unless it names another. Without a new host, the old one has lost its disks. */
-export async function replaceHost(args: readonly string[], options: HostOptions, io: Io): Promise<number> {
-  const [old, next] = parseHosts(args[0] === args[1] ? args.slice(0, 1) : args) as [NamedHost, NamedHost?];
-  const hosts = await Hosts.read(options, io);
-  if (next === undefined) return renewHost(old.host, hosts, options);
-  const begun = hosts.find(next.host);
-  const isBegun = begun.length > 0;
-  // A crash may have come after the old host has left, and before the new one was recorded as a full member.
-  const hasJoined = isBegun && begun.every((member) => member.isJoining === true && hosts.isInCluster(member));
-  const remove = hasJoined ? hosts.find(old.host) : hosts.require(old.host);
-  if (begun.some(({ isJoining }) => isJoining !== true))
-    throw new SynodError(
-      'ALREADY_EXISTS',
-      `${next.host} is a host of this cluster already. Name a new machine, or take ${old.host} out with synodctl host remove`,
-    );
-  const roles = [...new Set(remove.map(({ role }) => role))];
-  const add = hosts.place({
-    host: next.host,
-    zone: next.zone ?? (isBegun ? undefined : remove[0]?.zone),
-    roles,
-    group: findGroup(remove),
-  });
-  return changeHosts(hosts.cluster, hosts.layout, { add, remove }, options);
-}
+const replaceCommand = command({
+  name: 'replace',
+  summary: 'Replace a machine with a new one.',
+  details: 'Without a new machine, the old one rejoins with empty disks.',
+  examples: ['synodctl host replace --dir prod 10.0.0.2 10.0.0.6', 'synodctl host replace --dir prod 10.0.0.2'],
+  takes: syntax(ADDING_FLAGS).argument('<old>').argument('[new]'),
+  async run([oldHost, newHost = oldHost], options, { io }) {
+    const [old, next] = parseHosts(newHost === oldHost ? [oldHost] : [oldHost, newHost]) as [NamedHost, NamedHost?];
+    const hosts = await Hosts.read(options, io);
+    if (next === undefined) return renewHost(old.host, hosts, options);
+    const begun = hosts.find(next.host);
+    const isBegun = begun.length > 0;
+    // A crash may have come after the old host has left, and before the new one was recorded as a full member.
+    const hasJoined = isBegun && begun.every((member) => member.isJoining === true && hosts.isInCluster(member));
+    const remove = hasJoined ? hosts.find(old.host) : hosts.require(old.host);
+    if (begun.some(({ isJoining }) => isJoining !== true))
+      throw new SynodError(
+        'ALREADY_EXISTS',
+        `${next.host} is a host of this cluster already. Name a new machine, or take ${old.host} out with synodctl host remove`,
+      );
+    const roles = [...new Set(remove.map(({ role }) => role))];
+    const add = hosts.place({
+      host: next.host,
+      zone: next.zone ?? (isBegun ? undefined : remove[0]?.zone),
+      roles,
+      group: findGroup(remove),
+    });
+    return changeHosts(hosts.cluster, hosts.layout, { add, remove }, options);
+  },
+});
 
 /** A forgotten second argument must not read as advice to empty the disks of a healthy host. */
 async function renewHost(host: string, hosts: Hosts, options: HostOptions): Promise<number> {
@@ -158,39 +198,51 @@ async function renewHost(host: string, hosts: Hosts, options: HostOptions): Prom
   return changeHosts(hosts.cluster, hosts.layout, { renew }, options);
 }
 
-export async function listHosts(options: HostOptions, io: Io): Promise<number> {
-  const hosts = await Hosts.read(options, io);
-  const { cluster, layout } = hosts;
-  const { members } = diagnose({ members: await gather(cluster.context, { all: false, logsMax: 0 }) });
-  const isMemberReady = ({ role, id }: Member): boolean =>
-    members.some(
-      ({ place, id: own, said }) => place.role === role && own === id && typeof said !== 'string' && isReady(said),
-    );
-  const joining = (cluster.directory?.members ?? []).filter((member) => !hosts.isInCluster(member));
-  const rows = Array.from(groupByHost([...layout.members, ...joining]), ([host, own]) => {
-    const unready = own.filter((member) => !isMemberReady(member));
-    const state = own.some((member) => joining.includes(member))
-      ? 'change not finished'
-      : unready.length === 0
-        ? 'ready'
-        : `not ready: ${listNames(unready)}`;
-    return { host, zone: own[0]?.zone ?? null, group: findGroup(own) ?? null, members: own, state };
-  });
-  if (cluster.context.json) for (const row of rows) io.out(JSON.stringify(row));
-  else {
-    const hasGroups = layout.members.concat(joining).some(({ group }) => group !== undefined);
-    const cells = rows.map(({ host, zone, group, members: own, state }) => [
-      host,
-      zone ?? '–',
-      ...(hasGroups ? [group ?? '–'] : []),
-      listNames(own),
-      state,
-    ]);
-    for (const line of table(['host', 'zone', ...(hasGroups ? ['group'] : []), 'members', 'state'], cells))
-      io.out(line);
-    io.out('');
-    if (joining.length > 0) io.out('To finish a change, run its command again. To give a new host up, remove it.');
-    io.out(showLine(`While all run, the cluster survives ${describeSurvival(judgeLayout(layout))}.`));
-  }
-  return OK;
-}
+const listCommand = command({
+  name: 'list',
+  summary: 'Show the hosts with their zones, groups and members.',
+  examples: ['synodctl host list'],
+  takes: syntax(CLUSTER_FLAGS).option('--dir <dir>', DIR_HELP),
+  async run(_args, options, { io, print }) {
+    const hosts = await Hosts.read(options, io);
+    const { cluster, layout } = hosts;
+    const { members } = diagnose({ members: await gather(cluster.context, { all: false, logsMax: 0 }) });
+    const isMemberReady = ({ role, id }: Member): boolean =>
+      members.some(
+        ({ place, id: own, said }) => place.role === role && own === id && typeof said !== 'string' && isReady(said),
+      );
+    const joining = (cluster.directory?.members ?? []).filter((member) => !hosts.isInCluster(member));
+    const rows = Array.from(groupByHost([...layout.members, ...joining]), ([host, own]) => {
+      const unready = own.filter((member) => !isMemberReady(member));
+      const state = own.some((member) => joining.includes(member))
+        ? 'change not finished'
+        : unready.length === 0
+          ? 'ready'
+          : `not ready: ${listNames(unready)}`;
+      return { host, zone: own[0]?.zone ?? null, group: findGroup(own) ?? null, members: own, state };
+    });
+    print(rows, () => {
+      const hasGroups = layout.members.concat(joining).some(({ group }) => group !== undefined);
+      const cells = rows.map(({ host, zone, group, members: own, state }) => [
+        host,
+        zone ?? '–',
+        ...(hasGroups ? [group ?? '–'] : []),
+        listNames(own),
+        state,
+      ]);
+      return [
+        ...table(['host', 'zone', ...(hasGroups ? ['group'] : []), 'members', 'state'], cells),
+        '',
+        ...(joining.length > 0 ? ['To finish a change, run its command again. To give a new host up, remove it.'] : []),
+        showLine(`While all run, the cluster survives ${describeSurvival(judgeLayout(layout))}.`),
+      ];
+    });
+    return OK;
+  },
+});
+
+export const hostCommands = group(
+  'host',
+  'Add, replace and remove machines with all their roles, while the cluster runs.',
+  [listCommand, addCommand, replaceCommand, removeCommand],
+);

@@ -26,77 +26,130 @@ import type { Site } from '../../../shared/ops/directory/site.ts';
 import { EXIT } from '../exit.ts';
 import { Secrets } from '../secrets.ts';
 import type { Io } from '../io.ts';
+import { Option } from '@commander-js/extra-typings';
+import { WITNESS_FLAG } from './host.ts';
+import { command } from '../declare.ts';
+import { syntax } from '../flags.ts';
+import type { FlagsOf } from '../flags.ts';
+import { repeated } from '../parse.ts';
 
-export interface InitOptions {
-  readonly dir?: string;
-  readonly secret?: string;
-  readonly witness?: readonly string[];
-  readonly group?: readonly string[];
-  readonly acceptors?: string;
-  readonly proposers?: string;
-  readonly learners?: string;
-  readonly name: string;
-  readonly cluster?: string;
-  readonly restored?: string;
-  readonly hosts?: string;
-  readonly certificates: 'made' | 'own';
-  readonly console: 'reader' | 'operator';
-  readonly wait: boolean;
-}
+const INIT_SYNTAX = syntax(WITNESS_FLAG)
+  .argument('[hosts...]')
+  .option('--dir <dir>', "the directory for the cluster's record, settings and keys")
+  .option(
+    '--group <group=hosts>',
+    'put the learners of these hosts into a group: GROUP=HOST,…; can be repeated',
+    repeated(String),
+  )
+  .option(
+    '--acceptors <list>',
+    'instead of hosts that run all roles, list the first acceptors: ID=HOST:PORT,… or 1-3=HOST-*:PORT (default: as in cluster.env)',
+  )
+  .option('--proposers <list>', 'the proposers, in the same form')
+  .option(
+    '--learners <list>',
+    'the learners, in the same form (default: as in cluster.env, or one beside each acceptor)',
+  )
+  .option('--name <name>', 'the prefix of the id of a new cluster', parseName, 'synod')
+  .option(
+    '--cluster <id>',
+    'do not create a cluster, but adopt the existing one with this id, such as one from an earlier release',
+  )
+  .option(
+    '--restored <dir>',
+    'continue with the cluster that a restore has written into this directory; clients keep their certificates',
+  )
+  .option('--hosts <list>', 'further DNS names and IP addresses for the certificates of all members')
+  .addOption(
+    new Option(
+      '--certificates <whose>',
+      'own: you provide the certificates, and the command waits for that of an operator',
+    )
+      .choices(['made', 'own'])
+      .default('made'),
+  )
+  .addOption(
+    new Option('--console <role>', "the rights of the console's certificate")
+      .choices(['reader', 'operator'])
+      .default('reader'),
+  )
+  .option('--no-wait', 'only write the files; start the acceptors, then run the command again without this flag')
+  .option(
+    '--secret <name>',
+    'on Kubernetes, instead of --dir: the Secret for the record; SYNOD_ACCEPTORS and SYNOD_CLUSTER then stand for --acceptors and --cluster',
+  );
 
-export async function init(hosts: readonly string[], options: InitOptions, io: Io): Promise<number> {
-  if (!/^[a-z0-9][a-z0-9_-]{0,39}$/.test(options.name))
-    throw new UsageError(
-      `--name must be 1 to 40 small letters, digits, dashes or underscores, not ${JSON.stringify(options.name)}`,
-    );
-  const say = (line: string): void => {
-    io.out(showLine(line));
-  };
-  const named = assignGroups(parseHosts(hosts, options.witness), options.group ?? []);
-  if (named.length > 0 && (options.secret ?? options.acceptors ?? options.proposers ?? options.learners) !== undefined)
-    throw new UsageError(
-      'name either hosts, or the members of each role with --acceptors, --proposers and --learners; --secret takes neither hosts nor a witness',
-    );
-  const site = await siteOf(options, io);
-  const given = options.cluster ?? (options.secret === undefined ? undefined : io.env['SYNOD_CLUSTER']);
-  // Compose passes a variable that is not set as an empty text.
-  const record = chooseRecord(site, { name: options.name, cluster: given === '' ? undefined : given });
-  await (site instanceof ClusterDirectory
-    ? named.length > 0
-      ? settleHosts(site, record, named)
-      : settle(site, record, options)
-    : site.save(record));
-  const { cluster } = record;
-  say(`The id of the cluster is ${cluster}.`);
-  for (const warning of learnerWarnings(site)) say(warning);
-  const hasTls = site.holders.length > 0;
-  if (hasTls && options.certificates === 'made') await certifySite(site, record, say);
-  if (!hasTls) say('All members are on loopback, so they get a secret, and no certificates.');
-  const operator = hasTls ? await operatorOf(site, say, io.signal) : undefined;
-  const idForm = operator && idFormOf(operator, cluster);
-  const secret = await site.publish({
-    SYNOD_CLUSTER: cluster,
-    ...(idForm === undefined ? {} : { SYNOD_TLS_ID: idForm }),
-  });
-  say('Members can start: their settings and keys are there.');
-  if (!options.wait) return EXIT.ok;
-  if (record.isFinished === true)
-    say(
-      'It was initialised before, and stays as it is. Only if all acceptors wait with empty disks do they need their volumes, a restore or a new cluster: see docs/run/backup.md',
-    );
-  else {
-    if (record.isAdopted === true && record.disks === undefined)
-      say(`Its data is adopted. For a new cluster instead, name no id, and ${site.reset}.`);
-    await withFiles(operator, (tls) =>
-      initialise(site.record ?? record, {
-        ...{ acceptors: site.acceptors, credentials: { tls, secret }, say, signal: io.signal },
-        save: (next) => site.save({ ...site.record, ...next }),
-      }),
-    );
-    say('It is initialised.');
-  }
-  for (const line of ['', 'To connect:', ...site.usage()]) say(line);
-  return EXIT.ok;
+export const initCommand = command({
+  name: 'init',
+  summary: 'Create a cluster: its id, settings and certificates.',
+  details: 'Run the command again to resume it, or to renew the certificates.',
+  examples: [
+    'synodctl init --dir prod 10.0.0.1 10.0.0.2 10.0.0.3',
+    'synodctl init --dir prod east=10.0.0.1 east=10.0.0.2 west=10.1.0.1 west=10.1.0.2 --witness cloud=10.2.0.1',
+    "synodctl init --dir prod --acceptors '1-3=10.0.0.*:7101' --proposers '1-3=10.0.0.*:7201' \\",
+    "  --learners '1-3=10.0.0.*:7301'",
+  ],
+  takes: INIT_SYNTAX,
+  async run([hosts], options, { io }) {
+    const say = (line: string): void => {
+      io.out(showLine(line));
+    };
+    const named = assignGroups(parseHosts(hosts, options.witness), options.group ?? []);
+    if (
+      named.length > 0 &&
+      (options.secret ?? options.acceptors ?? options.proposers ?? options.learners) !== undefined
+    )
+      throw new UsageError(
+        'name either hosts, or the members of each role with --acceptors, --proposers and --learners; --secret takes neither hosts nor a witness',
+      );
+    const site = await siteOf(options, io);
+    const given = options.cluster ?? (options.secret === undefined ? undefined : io.env['SYNOD_CLUSTER']);
+    // Compose passes a variable that is not set as an empty text.
+    const record = chooseRecord(site, { name: options.name, cluster: given === '' ? undefined : given });
+    await (site instanceof ClusterDirectory
+      ? named.length > 0
+        ? settleHosts(site, record, named)
+        : settle(site, record, options)
+      : site.save(record));
+    const { cluster } = record;
+    say(`The id of the cluster is ${cluster}.`);
+    for (const warning of learnerWarnings(site)) say(warning);
+    const hasTls = site.holders.length > 0;
+    if (hasTls && options.certificates === 'made') await certifySite(site, record, say);
+    if (!hasTls) say('All members are on loopback, so they get a secret, and no certificates.');
+    const operator = hasTls ? await operatorOf(site, say, io.signal) : undefined;
+    const idForm = operator && idFormOf(operator, cluster);
+    const secret = await site.publish({
+      SYNOD_CLUSTER: cluster,
+      ...(idForm === undefined ? {} : { SYNOD_TLS_ID: idForm }),
+    });
+    say('Members can start: their settings and keys are there.');
+    if (!options.wait) return EXIT.ok;
+    if (record.isFinished === true)
+      say(
+        'It was initialised before, and stays as it is. Only if all acceptors wait with empty disks do they need their volumes, a restore or a new cluster: see docs/run/backup.md',
+      );
+    else {
+      if (record.isAdopted === true && record.disks === undefined)
+        say(`Its data is adopted. For a new cluster instead, name no id, and ${site.reset}.`);
+      await withFiles(operator, (tls) =>
+        initialise(site.record ?? record, {
+          ...{ acceptors: site.acceptors, credentials: { tls, secret }, say, signal: io.signal },
+          save: (next) => site.save({ ...site.record, ...next }),
+        }),
+      );
+      say('It is initialised.');
+    }
+    for (const line of ['', 'To connect:', ...site.usage()]) say(line);
+    return EXIT.ok;
+  },
+});
+
+function parseName(given: string): string {
+  if (/^[a-z0-9][a-z0-9_-]{0,39}$/.test(given)) return given;
+  throw new UsageError(
+    `--name must be 1 to 40 small letters, digits, dashes or underscores, not ${JSON.stringify(given)}`,
+  );
 }
 
 function learnerWarnings(site: Site): string[] {
@@ -109,7 +162,7 @@ function learnerWarnings(site: Site): string[] {
   return [`Warning: ${fewLearnersText(quorum, learners)}`];
 }
 
-async function siteOf(options: InitOptions, { env }: Io): Promise<Site> {
+async function siteOf(options: FlagsOf<typeof INIT_SYNTAX>, { env }: Io): Promise<Site> {
   const { dir = '', secret = '', restored } = options;
   if ((dir === '') === (secret === ''))
     throw new UsageError('give either --dir DIR, the folder for the record and the keys, or on Kubernetes --secret');

@@ -36,24 +36,39 @@ import { UsageError } from '../../../shared/ops/usage.ts';
 import type { Io } from '../io.ts';
 import { table } from '../../../shared/ops/table.ts';
 import { bytesText, showLine, showName } from '../../../shared/ops/text.ts';
+import { command, group } from '../declare.ts';
+import { syntax, JSON_FLAG } from '../flags.ts';
+import type { Output } from '../output.ts';
 
 const STILL_WRITING = 'the acceptor keeps writing; later records were not read';
 
-export interface JournalOptions {
-  readonly json?: boolean;
-}
+export const journalCommands = group('journal', "Inspect an acceptor's journal files.", [
+  command({
+    name: 'verify',
+    summary: "Read every record in an acceptor's data directory, and report whether the acceptor would start.",
+    examples: ['synodctl journal verify data/acceptor-1'],
+    takes: syntax(JSON_FLAG).argument('<dir>'),
+    run: ([directory], _flags, output) => verify(directory, output),
+  }),
+  command({
+    name: 'dump',
+    summary: 'Print every record, oldest first.',
+    examples: ['synodctl journal dump data/acceptor-1 --json'],
+    takes: syntax(JSON_FLAG).argument('<dir>'),
+    run: ([directory], _flags, output) => dump(directory, output),
+  }),
+]);
 
-export async function verify(folder: string, options: JournalOptions, io: Io): Promise<number> {
+export async function verify(folder: string, output: Output): Promise<number> {
   const disk = open(folder);
-  return eachJournal(disk, folder, options, io, (number) => verifyOne(disk, number, folder, options, io));
+  return eachJournal(disk, folder, output, (number) => verifyOne(disk, number, folder, output));
 }
 
 /** R17: a folder has a journal for each configuration that it still needs, and a standby has none. Resolves with the worst exit code. */
 async function eachJournal(
   disk: Disk,
   folder: string,
-  { json }: JournalOptions,
-  io: Io,
+  { io, print }: Output,
   run: (number: number) => Promise<number>,
 ): Promise<number> {
   // What is wrong with this file is told beside the journal.
@@ -84,7 +99,7 @@ async function eachJournal(
   let code: number = EXIT.ok;
   let left = found.length;
   for (const number of found.length === 0 ? [1] : found) {
-    if (json !== true && (found.length > 1 || number > 1)) io.out(`the journal of configuration ${number}`);
+    if (found.length > 1 || number > 1) print([], () => `the journal of configuration ${number}`);
     try {
       const own = await run(number);
       code = Math.max(code, own);
@@ -119,20 +134,13 @@ async function withoutReserved(disk: Disk, state: ConfigurationState | undefined
   return all.slice(0, -1);
 }
 
-async function verifyOne(
-  disk: Disk,
-  configuration: number,
-  folder: string,
-  options: JournalOptions,
-  io: Io,
-): Promise<number> {
+async function verifyOne(disk: Disk, configuration: number, folder: string, { io, print }: Output): Promise<number> {
   const read = withNamesInFolder(await verifyJournal(partOf(disk, configuration)), configuration);
   // A journal that cannot be read says nothing of its owner; the disk identity beside it may.
   const report = read.identity === undefined ? { ...read, identity: await identityOnDisk(disk) } : read;
   if (report.verdict.kind === 'new') await refuseEmpty(disk, folder);
   const damage = report.verdict.kind === 'refused' ? undefined : await damageBeside(disk, configuration, read.identity);
-  if (options.json === true) io.out(JSON.stringify({ folder, configuration, ...report, damage }));
-  else for (const line of reportLines(folder, report, damage !== undefined)) io.out(line);
+  print({ folder, configuration, ...report, damage }, () => reportLines(folder, report, damage !== undefined));
   if (damage === undefined) return exitOf(report.verdict, configuration, folder, io);
   io.err(`synodctl: ${folder}: ${damage}`);
   return EXIT.damaged;
@@ -181,11 +189,12 @@ async function tookPart(part: Disk): Promise<boolean> {
   return isProven;
 }
 
-export async function dump(folder: string, options: JournalOptions, io: Io): Promise<number> {
+export async function dump(folder: string, output: Output): Promise<number> {
+  const { io, print } = output;
   const disk = open(folder);
-  return eachJournal(disk, folder, options, io, async (configuration) => {
+  return eachJournal(disk, folder, output, async (configuration) => {
     const report = await dumpJournal(partOf(disk, configuration), (item) => {
-      io.out(options.json === true ? JSON.stringify({ configuration, ...jsonItem(item) }) : showLine(itemLine(item)));
+      print({ configuration, ...jsonItem(item) }, () => showLine(itemLine(item)));
     });
     if (report.verdict.kind === 'new') await refuseEmpty(disk, folder);
     if (report.isBeingWritten === true) io.err(STILL_WRITING);

@@ -4,23 +4,34 @@ import { ClientError } from '../../../shared/client/index.ts';
 import type { KeyValue } from '../../../shared/wire/gen-store/etcd/kv.ts';
 import { Event_EventType as Type } from '../../../shared/wire/gen-store/etcd/kv.ts';
 import { KVService, RangeRequest } from '../../../shared/wire/gen-store/etcd/rpc.ts';
-import { OK, parseNumber } from '../context.ts';
+import { OK } from '../context.ts';
 import { EXIT } from '../exit.ts';
 import { UsageError } from '../../../shared/ops/usage.ts';
 import type { Io } from '../io.ts';
 import { withStore } from '../../../shared/client/store/client.ts';
 import type { StoreClient } from '../../../shared/client/store/client.ts';
 import { spanOf } from '../../../shared/client/store/keys.ts';
-import type { StoreContext } from '../store/place.ts';
-import { formOf, jsonAuthor, jsonBytes, jsonKey, jsonKeyValue, showBytes, showKey } from '../store/shown.ts';
-import type { Form, FormOptions } from '../store/shown.ts';
+import {
+  formOf,
+  jsonAuthor,
+  jsonBytes,
+  jsonKey,
+  jsonKeyValue,
+  showBytes,
+  showKey,
+  requireKey,
+  FORM_FLAGS,
+} from '../store/shown.ts';
+import type { Form } from '../store/shown.ts';
 import { CompactedError } from '../../../shared/client/errors.ts';
 import { watch } from '../../../shared/client/store/watching.ts';
 import { findAuthor } from '../../../shared/ops/store/changes.ts';
 import type { Author } from '../../../shared/ops/store/changes.ts';
 import { showLine, showName, timeText } from '../../../shared/ops/text.ts';
 import { leaseText, textOf } from '../../../shared/ops/values.ts';
-import { requireKey } from './kv.ts';
+import { storeCommand } from '../declare.ts';
+import { syntax } from '../flags.ts';
+import { wholeNumber, repeated } from '../parse.ts';
 
 /** A key after one change. */
 interface Change {
@@ -29,32 +40,36 @@ interface Change {
   readonly kv: KeyValue | undefined;
 }
 
-export async function showKeyHistory(given: string, options: FormOptions, context: StoreContext): Promise<number> {
-  const { io, json, place } = context;
-  const key = requireKey(given);
-  const form = formOf(options);
-  let count = 0;
-  await withStore(place, async (client) => {
-    for await (const { revision, kv } of changesOf(client, key, io)) {
-      count++;
-      const rev = Number(revision);
-      const author = await findAuthor(client, revision);
-      if (json) {
+export const keyHistoryCommand = storeCommand({
+  name: 'history',
+  summary: 'Print all stored revisions of a key, with their times and users.',
+  examples: ['synodctl kv history greeting'],
+  takes: syntax(FORM_FLAGS).argument('<key>'),
+  async run([given], options, context) {
+    const { io, print, place } = context;
+    const key = requireKey(given);
+    const form = formOf(options);
+    let count = 0;
+    await withStore(place, async (client) => {
+      for await (const { revision, kv } of changesOf(client, key, io)) {
+        count++;
+        const rev = Number(revision);
+        const author = await findAuthor(client, revision);
         const change = kv
           ? { type: 'put', ...jsonKeyValue(kv, form) }
           : { type: 'del', ...jsonKey(key), revision: rev };
-        io.out(JSON.stringify({ ...change, ...jsonAuthor(author) }));
-      } else if (kv === undefined) io.out(`${rev}\tdel${showAuthor(author)}`);
-      else {
-        const lease = kv.lease === 0n ? '' : `\t(lease ${leaseText(kv.lease)})`;
-        io.out(`${rev}\tput\t${showBytes(kv.value, form)}${lease}${showAuthor(author)}`);
+        print({ ...change, ...jsonAuthor(author) }, () => {
+          if (kv === undefined) return `${rev}\tdel${showAuthor(author)}`;
+          const lease = kv.lease === 0n ? '' : `\t(lease ${leaseText(kv.lease)})`;
+          return `${rev}\tput\t${showBytes(kv.value, form)}${lease}${showAuthor(author)}`;
+        });
       }
-    }
-  });
-  if (count > 0) return OK;
-  io.err(`no revision of a key ${showKey(key)} is stored`);
-  return EXIT.refused;
-}
+    });
+    if (count > 0) return OK;
+    io.err(`no revision of a key ${showKey(key)} is stored`);
+    return EXIT.refused;
+  },
+});
 
 function showAuthor(author: Author | undefined): string {
   if (author === undefined) return '';
@@ -120,38 +135,39 @@ async function lastChange(
   return [before?.kv, last?.kv];
 }
 
-export async function diffKey(
-  given: string,
-  revisions: readonly string[],
-  options: FormOptions,
-  context: StoreContext,
-): Promise<number> {
-  const { io, json, place } = context;
-  const key = requireKey(given);
-  const form = formOf(options);
-  if (revisions.length > 2) throw new UsageError('give two REVISIONS at most');
-  const [first, second] = revisions.map((each) => BigInt(parseNumber(each, 'REVISION', 1)));
-  const [before, after] = await withStore(place, async (client) =>
-    first === undefined
-      ? lastChange(client, key, io)
-      : [(await at(client, key, first)).kv, (await at(client, key, second ?? 0n)).kv],
-  );
-  if (json) {
+export const diffCommand = storeCommand({
+  name: 'diff',
+  summary: 'Print how a key changed: in its last change, since a revision, or between two revisions.',
+  examples: ['synodctl kv diff config/app', 'synodctl kv diff config/app 17 25'],
+  takes: syntax(FORM_FLAGS)
+    .argument('<key>')
+    .argument('[revisions...]', 'up to two revisions', repeated(wholeNumber('REVISION', 1))),
+  async run([given, revisions = []], options, context) {
+    const { io, json, print, place } = context;
+    const key = requireKey(given);
+    const form = formOf(options);
+    if (revisions.length > 2) throw new UsageError('give two REVISIONS at most');
+    const [first, second] = revisions.map(BigInt);
+    const [before, after] = await withStore(place, async (client) =>
+      first === undefined
+        ? lastChange(client, key, io)
+        : [(await at(client, key, first)).kv, (await at(client, key, second ?? 0n)).kv],
+    );
+    if (!json && before === undefined && after === undefined) {
+      io.err(`there is no key ${showKey(key)} at either revision`);
+      return EXIT.refused;
+    }
+    const title = (kv: KeyValue | undefined): string => (kv === undefined ? 'absent' : `revision ${kv.modRevision}`);
     const side = (kv: KeyValue | undefined): object | null =>
       kv === undefined ? null : { revision: Number(kv.modRevision), ...jsonBytes(kv.value, form) };
-    io.out(JSON.stringify({ ...jsonKey(key), before: side(before), after: side(after) }));
+    print({ ...jsonKey(key), before: side(before), after: side(after) }, () => [
+      `--- ${showKey(key)}  ${title(before)}`,
+      `+++ ${showKey(key)}  ${title(after)}`,
+      ...differences(before?.value, after?.value, form).map(showLine),
+    ]);
     return OK;
-  }
-  if (before === undefined && after === undefined) {
-    io.err(`there is no key ${showKey(key)} at either revision`);
-    return EXIT.refused;
-  }
-  const title = (kv: KeyValue | undefined): string => (kv === undefined ? 'absent' : `revision ${kv.modRevision}`);
-  io.out(`--- ${showKey(key)}  ${title(before)}`);
-  io.out(`+++ ${showKey(key)}  ${title(after)}`);
-  for (const line of differences(before?.value, after?.value, form)) io.out(showLine(line));
-  return OK;
-}
+  },
+});
 
 /** Texts are compared line by line. If either value is no text, both are shown whole, so that no text can be mistaken for bytes. */
 function differences(before: Uint8Array | undefined, after: Uint8Array | undefined, form: Form): string[] {

@@ -10,31 +10,54 @@ import { UsageError } from '../../../shared/ops/usage.ts';
 import { leaseText } from '../../../shared/ops/values.ts';
 import type { KeyValue } from '../../../shared/wire/gen-store/etcd/kv.ts';
 import { KVService, RangeRequest, ResponseHeader } from '../../../shared/wire/gen-store/etcd/rpc.ts';
-import { OK, parseNumber } from '../context.ts';
+import { OK } from '../context.ts';
 import { EXIT, exitCodeOf, PartialError } from '../exit.ts';
 import { requireYes } from '../io.ts';
 import { changeBy } from '../one-change.ts';
 import type { StoreContext } from '../store/place.ts';
 import { jsonKey, readKey, showKey } from '../store/shown.ts';
-import { parseTime } from '../time.ts';
-import type { FromOptions } from '../undo/from-backup.ts';
+
 import { findRevisionAt, keysAt, listWrittenKeys } from '../undo/from-history.ts';
 import { planSteps } from '../undo/plan.ts';
 import type { Keys, Step } from '../undo/plan.ts';
 import { Spool } from '../undo/spool.ts';
 import { buildTransaction, write } from '../undo/writes.ts';
 import type { WriteFailure } from '../undo/writes.ts';
+import { BACKUP_KEY_FLAG } from './backup.ts';
+import { storeCommand } from '../declare.ts';
+import { syntax } from '../flags.ts';
+import type { FlagsOf } from '../flags.ts';
+import { parseNumber, wholeNumber, pointInTime } from '../parse.ts';
 
-interface UndoOptions extends FromOptions {
-  readonly to?: string;
-  readonly revision?: string;
-  readonly from?: string;
-  readonly prefix?: string;
-  readonly all?: boolean;
-  readonly withoutLease?: boolean;
-  readonly dryRun?: boolean;
-  readonly yes?: boolean;
-}
+const UNDO_FLAGS = syntax(BACKUP_KEY_FLAG)
+  .option('--prefix <text>', 'undo changes to the keys with this prefix')
+  .option('--all', 'undo changes to all keys of the store')
+  .option(
+    '--to <point>',
+    'go back to a revision, to a time such as "2027-01-05 09:30" (local), or by a duration such as 10m',
+    parsePoint,
+  )
+  // Revision 1 is the empty store, so it has no changes to revert.
+  .option(
+    '--revision <revision>',
+    'instead of --to: revert only this revision, and keep later writes',
+    wholeNumber('--revision', 2),
+  )
+  .option('--without-lease', 'restore keys whose lease has ended, without a lease (default: skip them)')
+  .option('--dry-run', 'only show what would change')
+  .option('--yes', 'do not ask for confirmation')
+  .option(
+    '--from <where>',
+    "read the old values from a backup: DIR or s3://bucket/prefix (default: the store's history)",
+  )
+  .option('--store <name>', 'the store in the backup, by name or number (default: default)')
+  .option(
+    '--other-store',
+    'allow the store in the backup to be another store, or of another cluster, than the one that is written',
+  )
+  .option('--scratch <dir>', 'the directory for a temporary copy of the backup (default: TMPDIR)');
+
+export type UndoFlags = FlagsOf<typeof UNDO_FLAGS>;
 
 /** A point in a backup or in the store's own history, or a single revision to revert. */
 type Source =
@@ -53,45 +76,56 @@ const HINDRANCES: Readonly<Record<WriteFailure, string>> = {
   'too-large': 'it is too large for a write with a condition: use synodctl kv put',
 };
 
-/** Exit code 1 also if some keys were written, and others left. */
-export async function undoKeys(options: UndoOptions, context: StoreContext): Promise<number> {
-  const { io, json, place } = context;
-  const span = spanIn(options);
-  const source = sourceIn(options);
-  const spool = await Spool.open();
-  return withStore(place, async (client) => {
-    const look = RangeRequest.create({ key: span.key, countOnly: true });
-    const header = async (): Promise<ResponseHeader> =>
-      (await client.call(KVService.range, look, { repeatable: true })).header ?? ResponseHeader.create();
-    const at = (revision: bigint): AsyncIterable<KeyValue> => keysAt(client, span, revision, io.signal);
-    const show = async (past: Keys, reverted?: bigint): Promise<Plan> => {
-      // Only now: a backup may have taken minutes to replay.
-      const { revision } = await header();
-      const after = reverted ?? revision;
-      const rewritten = await listWrittenKeys(client, span, { after, until: revision }, io.signal);
-      const steps = planSteps(client, { past, present: at(after), rewritten }, options.withoutLease === true);
-      return { ...(await showSteps(steps, spool, context)), revision: Number(revision) };
-    };
-    const showFrom = async (): Promise<Plan> => {
-      if ('reverted' in source) return show(at(source.reverted - 1n), source.reverted);
-      const { where, point } = source;
-      if (where === undefined)
-        return show(
-          at(BigInt('revision' in point ? point.revision : await findRevisionAt(client, point.time, io.signal))),
-        );
-      // It uses LMDB, which takes a while to load.
-      const { withKeysOfBackup } = await import('../undo/from-backup.ts');
-      return withKeysOfBackup({ where, point, span, storeId: (await header()).clusterId }, options, io, show);
-    };
-    const plan = await showFrom();
-    for (const line of json ? [JSON.stringify({ stage: 'planned', ...plan })] : summaryOf(plan)) io.out(line);
-    if (writesIn(plan) === 0 || options.dryRun === true) return OK;
-    if (options.yes !== true) await requireYes(io);
-    return writeAll(client, spool, plan, options.revision !== undefined, context);
-  }).finally(() => spool.close());
-}
+export const undoCommand = storeCommand({
+  name: 'undo',
+  summary: 'Restore keys to an earlier state with ordinary writes, and delete keys that were created since.',
+  details:
+    'The command shows what would change, and asks for confirmation. A key that changes after it was shown is left alone, with exit code 1. Keys are written 100 at a time; if the command is interrupted, run it again.',
+  examples: [
+    'synodctl kv undo --revision 4712',
+    'synodctl kv undo --prefix config/ --to 10m',
+    'synodctl kv undo --prefix config/ --to 2027-01-05T09:30:00Z --from backups',
+  ],
+  takes: UNDO_FLAGS,
+  async run(_args, options, context) {
+    const { io, print, place } = context;
+    const span = spanIn(options);
+    const source = sourceIn(options);
+    const spool = await Spool.open();
+    return withStore(place, async (client) => {
+      const look = RangeRequest.create({ key: span.key, countOnly: true });
+      const header = async (): Promise<ResponseHeader> =>
+        (await client.call(KVService.range, look, { repeatable: true })).header ?? ResponseHeader.create();
+      const at = (revision: bigint): AsyncIterable<KeyValue> => keysAt(client, span, revision, io.signal);
+      const show = async (past: Keys, reverted?: bigint): Promise<Plan> => {
+        // Only now: a backup may have taken minutes to replay.
+        const { revision } = await header();
+        const after = reverted ?? revision;
+        const rewritten = await listWrittenKeys(client, span, { after, until: revision }, io.signal);
+        const steps = planSteps(client, { past, present: at(after), rewritten }, options.withoutLease === true);
+        return { ...(await showSteps(steps, spool, context)), revision: Number(revision) };
+      };
+      const showFrom = async (): Promise<Plan> => {
+        if ('reverted' in source) return show(at(source.reverted - 1n), source.reverted);
+        const { where, point } = source;
+        if (where === undefined)
+          return show(
+            at(BigInt('revision' in point ? point.revision : await findRevisionAt(client, point.time, io.signal))),
+          );
+        // It uses LMDB, which takes a while to load.
+        const { withKeysOfBackup } = await import('../undo/from-backup.ts');
+        return withKeysOfBackup({ where, point, span, storeId: (await header()).clusterId }, options, context, show);
+      };
+      const plan = await showFrom();
+      print({ stage: 'planned', ...plan }, () => summaryOf(plan));
+      if (writesIn(plan) === 0 || options.dryRun === true) return OK;
+      if (options.yes !== true) await requireYes(io);
+      return writeAll(client, spool, plan, options.revision !== undefined, context);
+    }).finally(() => spool.close());
+  },
+});
 
-function sourceIn(options: UndoOptions): Source {
+function sourceIn(options: UndoFlags): Source {
   const { to, revision, from: where } = options;
   if (where === undefined && (options.store ?? options.keyFile ?? options.scratch ?? options.otherStore) !== undefined)
     throw new UsageError(
@@ -99,17 +133,18 @@ function sourceIn(options: UndoOptions): Source {
     );
   if (revision !== undefined) {
     if ((to ?? where) !== undefined) throw new UsageError('--revision takes neither --to nor --from');
-    // Revision 1 is the empty store, and has changed nothing.
-    return { reverted: BigInt(parseNumber(revision, '--revision', 2)) };
+    return { reverted: BigInt(revision) };
   }
   if (to === undefined) throw new UsageError('give --to REVISION or TIME, or --revision to revert only that one');
-  const point = /^\d+$/.test(to)
-    ? { revision: parseNumber(to, '--to', 1) }
-    : { time: parseTime(to, '--to', Date.now()) };
-  return { where, point };
+  return { where, point: to };
 }
 
-function spanIn({ prefix, revision, all = revision !== undefined && prefix === undefined }: UndoOptions): Span {
+function parsePoint(given: string): Exclude<Point, 'newest'> {
+  return /^\d+$/.test(given) ? { revision: parseNumber(given, '--to', 1) } : { time: pointInTime('--to')(given) };
+}
+
+function spanIn({ prefix, revision, ...flags }: UndoFlags): Span {
+  const all = flags.all ?? (revision !== undefined && prefix === undefined);
   if (all && prefix !== undefined) throw new UsageError('--prefix or --all, not both');
   const key = readKey(prefix ?? '');
   // An empty prefix may be a variable of the shell that is not set.
@@ -118,13 +153,13 @@ function spanIn({ prefix, revision, all = revision !== undefined && prefix === u
 }
 
 /** What is shown goes into the spool. */
-async function showSteps(batches: AsyncIterable<Step[]>, spool: Spool, { io, json }: StoreContext): Promise<Counts> {
+async function showSteps(batches: AsyncIterable<Step[]>, spool: Spool, { io, print }: StoreContext): Promise<Counts> {
   const counts: Counts = { create: 0, change: 0, delete: 0, skip: 0, keep: 0 };
   for await (const steps of batches) {
     io.signal.throwIfAborted();
     for (const step of steps) {
       counts[step.type]++;
-      io.out(json ? JSON.stringify(jsonStep(step)) : stepLine(step));
+      print(jsonStep(step), () => stepLine(step));
     }
     await spool.add(buildTransaction(steps));
   }
@@ -161,7 +196,7 @@ async function writeAll(
   spool: Spool,
   plan: Plan,
   isOneRevision: boolean,
-  { io, json }: StoreContext,
+  { io, print }: StoreContext,
 ): Promise<number> {
   const { revision } = plan;
   const tally = { written: 0, left: 0 };
@@ -174,11 +209,7 @@ async function writeAll(
         }
         const { key, hindrance: reason } = result;
         tally.left++;
-        io.out(
-          json
-            ? JSON.stringify({ type: 'left', ...jsonKey(key), reason })
-            : `left\t${showKey(key)}\t(${HINDRANCES[reason]})`,
-        );
+        print({ type: 'left', ...jsonKey(key), reason }, () => `left\t${showKey(key)}\t(${HINDRANCES[reason]})`);
       }
   }).catch((error: unknown) => {
     const code = exitCodeOf(error);
@@ -190,10 +221,9 @@ async function writeAll(
   const { written, left } = tally;
   // After --revision there may be no prefix, and --to with --all would also revert what others have written since.
   const back = written === 0 || isOneRevision ? '' : `; --to ${revision} takes that back`;
-  io.out(
-    json
-      ? JSON.stringify({ stage: 'done', ...tally, revision })
-      : `${countText(written, 'key')} undone${left === 0 ? '' : `, ${left} left`}${back}`,
+  print(
+    { stage: 'done', ...tally, revision },
+    () => `${countText(written, 'key')} undone${left === 0 ? '' : `, ${left} left`}${back}`,
   );
   return left === 0 ? OK : EXIT.refused;
 }

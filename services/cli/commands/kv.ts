@@ -14,7 +14,7 @@ import {
   RangeRequest,
 } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import type { AlarmMember, RequestOp, ResponseOp } from '../../../shared/wire/gen-store/etcd/rpc.ts';
-import { OK, parseNumber } from '../context.ts';
+import { OK } from '../context.ts';
 import { EXIT } from '../exit.ts';
 import { changeBy } from '../one-change.ts';
 import { UsageError } from '../../../shared/ops/usage.ts';
@@ -23,222 +23,289 @@ import { readPages, spanOf } from '../../../shared/client/store/keys.ts';
 import { changeStore } from '../store/place.ts';
 import type { StoreContext } from '../store/place.ts';
 import { readLease } from '../../../shared/ops/values.ts';
-import { formOf, givenValue, jsonKey, jsonKeyValue, printValue, readKey, showBytes, showKey } from '../store/shown.ts';
-import type { Form, FormOptions } from '../store/shown.ts';
+import {
+  formOf,
+  givenValue,
+  jsonKey,
+  jsonKeyValue,
+  printValue,
+  readKey,
+  showBytes,
+  showKey,
+  requireKey,
+  FORM_FLAGS,
+} from '../store/shown.ts';
+import type { Form } from '../store/shown.ts';
 import { readCondition, readOperation } from '../store/transaction.ts';
 import { follow } from '../../../shared/client/store/watching.ts';
+import { changesCommand, usageCommand } from './kv-changes.ts';
+import { diffCommand, keyHistoryCommand } from './kv-history.ts';
+import { electCommand, leaseCommands, lockCommand } from './kv-lock.ts';
+import { undoCommand } from './kv-undo.ts';
+import { storeCommand, group } from '../declare.ts';
+import { syntax } from '../flags.ts';
+import { wholeNumber } from '../parse.ts';
 
-export interface KeysOptions extends FormOptions {
-  readonly prefix?: boolean;
-  readonly all?: boolean;
-  readonly rev?: string;
-  readonly limit?: string;
-  readonly keysOnly?: boolean;
-  readonly local?: boolean;
-}
-
-export interface PutOptions extends FormOptions {
-  readonly file?: string;
-  readonly lease?: string;
-}
-
-export interface CompactOptions {
-  readonly keep?: string;
-}
-
-export interface AlarmOptions {
-  readonly off?: boolean;
-}
-
-export interface TxnOptions extends FormOptions {
-  readonly if?: readonly string[];
-  readonly then?: readonly string[];
-  readonly else?: readonly string[];
-}
-
-export async function getKeys(given: string, options: KeysOptions, context: StoreContext): Promise<number> {
-  const { io, json } = context;
-  const form = formOf(options);
-  const { prefix: isPrefix = false, keysOnly = false, local = false } = options;
-  const limit = options.limit === undefined ? Infinity : parseNumber(options.limit, '--limit', 1);
-  const revision = revisionOf(options.rev);
-  const span = spanOf(isPrefix ? readKey(given) : requireKey(given), isPrefix);
-  let found = 0;
-  await withStore(context.place, async (client) => {
-    for await (const { kvs } of readPages(client, span, { revision, limit, keysOnly, local })) {
-      found += kvs.length;
-      for (const kv of kvs)
-        if (json) io.out(JSON.stringify(keysOnly ? jsonKey(kv.key) : jsonKeyValue(kv, form)));
-        else if (keysOnly) io.out(showKey(kv.key));
-        else if (isPrefix) io.out(`${showKey(kv.key)}\t${showBytes(kv.value, form)}`);
-        else printValue(kv.value, form, io);
-    }
-  });
-  if (found > 0 || isPrefix) return OK;
-  io.err(`there is no key ${showKey(span.key)}${options.rev === undefined ? '' : ` at revision ${options.rev}`}`);
-  return EXIT.refused;
-}
-
-export async function putKey(
-  given: string,
-  text: string | undefined,
-  options: PutOptions,
-  context: StoreContext,
-): Promise<number> {
-  const { io, json } = context;
-  const key = requireKey(given);
-  const lease = options.lease === undefined ? 0n : readLease(options.lease);
-  const value = await givenValue(text, options, io);
-  const request = PutRequest.fromPartial({ key, value, lease });
-  const { header } = await changeStore(context, (client) => client.call(KVService.put, request));
-  const revision = Number(header?.revision ?? 0n);
-  io.out(json ? JSON.stringify({ ...jsonKey(key), revision }) : `${showKey(key)} is set at revision ${revision}`);
-  return OK;
-}
-
-export async function deleteKeys(given: string, options: KeysOptions, context: StoreContext): Promise<number> {
-  const { io, json } = context;
-  const { prefix: isPrefix = false, all = false } = options;
-  if (all && given !== '') throw new UsageError('a KEY or --all, not both');
-  const key = readKey(given);
-  // An empty prefix may be a variable of the shell that is not set, also after `base64:`.
-  if (!all && key.length === 0)
-    throw new UsageError('a KEY is needed, and it is empty; to delete all keys: synodctl kv del --all');
-  const request = DeleteRangeRequest.fromPartial(spanOf(key, all || isPrefix));
-  const { deleted, header } = await changeStore(context, (client) => client.call(KVService.deleteRange, request));
-  const revision = Number(header?.revision ?? 0n);
-  io.out(json ? JSON.stringify({ deleted: Number(deleted), revision }) : deletedText(deleted));
-  return OK;
-}
-
-/** Exit code 1 while there is an alarm. */
-export async function alarms({ off = false }: AlarmOptions, { io, json, place }: StoreContext): Promise<number> {
-  const on = await withStore(place, async (client) => {
-    const ask = async (action: AlarmRequest_AlarmAction, alarm: AlarmMember): Promise<AlarmMember[]> =>
-      (
-        await client.call(
-          MaintenanceService.alarm,
-          { action, ...alarm },
-          { repeatable: action === AlarmRequest_AlarmAction.GET },
-        )
-      ).alarms;
-    const present = await ask(AlarmRequest_AlarmAction.GET, { memberID: 0n, alarm: AlarmType.NONE }).catch(
-      (error: unknown) => {
-        // The same method also changes alarms, but this call only reads.
-        throw error instanceof ClientError ? error.withOutcome('none') : error;
-      },
-    );
-    if (!off) return present;
-    await changeBy(io, client, async () => {
-      for (const [done, alarm] of present.entries())
-        await ask(AlarmRequest_AlarmAction.DEACTIVATE, alarm).catch((error: unknown) => {
-          throw done > 0 && error instanceof ClientError ? error.withOutcome('unknown') : error;
-        });
+const get = storeCommand({
+  name: 'get',
+  summary: 'Print the value of a key.',
+  details: 'A final newline is added to text that has none. Exit code 1 if the key does not exist.',
+  examples: [
+    'synodctl kv get greeting',
+    'synodctl kv get config/ --prefix',
+    'synodctl kv get certificate > server.crt',
+  ],
+  takes: syntax(FORM_FLAGS)
+    .argument('<key>')
+    .option('--prefix', 'print all keys with this prefix, one per line: key, tab, value')
+    .option('--rev <revision>', 'read at this revision', wholeNumber('--rev', 1))
+    .option('--limit <n>', 'maximum number of keys', wholeNumber('--limit', 1))
+    .option('--keys-only', 'leave out the values')
+    .option(
+      '--local',
+      "read one learner's possibly stale data; only a login, and the first read after the learner's start, need a quorum",
+    ),
+  async run([given], options, context) {
+    const { io, print } = context;
+    const form = formOf(options);
+    const { prefix: isPrefix = false, keysOnly = false, local = false } = options;
+    const limit = options.limit ?? Infinity;
+    const revision = BigInt(options.rev ?? 0);
+    const span = spanOf(isPrefix ? readKey(given) : requireKey(given), isPrefix);
+    let found = 0;
+    await withStore(context.place, async (client) => {
+      for await (const { kvs } of readPages(client, span, { revision, limit, keysOnly, local })) {
+        found += kvs.length;
+        for (const kv of kvs)
+          if (keysOnly) print(jsonKey(kv.key), () => showKey(kv.key));
+          else if (isPrefix || context.json) print(jsonKeyValue(kv, form), () => line(kv, form));
+          else printValue(kv.value, form, io);
+      }
     });
-    return [];
-  });
-  const names = on.map(({ memberID, alarm }) => ({ member: memberID.toString(16), alarm: alarmTypeToJSON(alarm) }));
-  if (json) io.out(JSON.stringify({ alarms: names }));
-  else if (on.length === 0) io.out(off ? 'no alarm is on any more' : 'there is no alarm');
-  for (const { member, alarm } of json ? [] : names) io.out(`${alarm}, raised by member ${member}`);
-  return on.length === 0 ? OK : EXIT.refused;
-}
+    if (found > 0 || isPrefix) return OK;
+    io.err(`there is no key ${showKey(span.key)}${options.rev === undefined ? '' : ` at revision ${options.rev}`}`);
+    return EXIT.refused;
+  },
+});
 
-export async function compactStore(
-  given: string | undefined,
-  { keep }: CompactOptions,
-  context: StoreContext,
-): Promise<number> {
-  const { io, json, place } = context;
-  if ((given === undefined) === (keep === undefined))
-    throw new UsageError('give the first REVISION that stays readable, or --keep N for the latest N revisions');
-  const revision = await withStore(place, async (client) => {
-    const fixed = given === undefined ? undefined : parseNumber(given, 'REVISION', 1);
-    const kept = keep === undefined ? 0 : parseNumber(keep, '--keep', 1);
-    const look = RangeRequest.fromPartial({ key: Uint8Array.of(0), countOnly: true });
-    const now = async (): Promise<number> =>
-      Number((await client.call(KVService.range, look, { repeatable: true })).header?.revision ?? 0n);
-    const first = fixed ?? (await now()) - kept + 1;
-    if (first < 1) return undefined;
-    try {
-      await changeBy(io, client, () => client.call(KVService.compact, { revision: BigInt(first), physical: false }));
-    } catch (error) {
-      // No more than those are left, as after the last run on an idle store.
-      if (hasReason(error, 'compacted') && fixed === undefined) return undefined;
-      throw error;
-    }
-    return first;
-  });
-  if (json) io.out(JSON.stringify({ compacted: revision ?? null }));
-  else
-    io.out(
+const put = storeCommand({
+  name: 'put',
+  summary: 'Set a key.',
+  details: 'Without a value, all bytes of standard input are the value.',
+  examples: ['synodctl kv put greeting hello', 'synodctl kv put certificate --file server.crt'],
+  takes: syntax(FORM_FLAGS)
+    .argument('<key>')
+    .argument('[value]')
+    .option('-f, --file <path>', 'read the value from this file; - is standard input')
+    .option('--lease <id>', 'delete the key when this lease ends', readLease),
+  async run([given, text], options, context) {
+    const { io, print } = context;
+    const key = requireKey(given);
+    const lease = options.lease ?? 0n;
+    const value = await givenValue(text, options, io);
+    const request = PutRequest.fromPartial({ key, value, lease });
+    const { header } = await changeStore(context, (client) => client.call(KVService.put, request));
+    const revision = Number(header?.revision ?? 0n);
+    print({ ...jsonKey(key), revision }, () => `${showKey(key)} is set at revision ${revision}`);
+    return OK;
+  },
+});
+
+const del = storeCommand({
+  name: 'del',
+  summary: 'Delete a key, or all keys with a prefix.',
+  examples: ['synodctl kv del greeting', 'synodctl kv del config/ --prefix'],
+  takes: syntax()
+    .argument('[key]')
+    .option('--prefix', 'delete all keys with this prefix')
+    .option('--all', 'delete all keys of the store'),
+  async run([given = ''], options, context) {
+    const { print } = context;
+    const { prefix: isPrefix = false, all = false } = options;
+    if (all && given !== '') throw new UsageError('a KEY or --all, not both');
+    const key = readKey(given);
+    // An empty prefix may be a variable of the shell that is not set, also after `base64:`.
+    if (!all && key.length === 0)
+      throw new UsageError('a KEY is needed, and it is empty; to delete all keys: synodctl kv del --all');
+    const request = DeleteRangeRequest.fromPartial(spanOf(key, all || isPrefix));
+    const { deleted, header } = await changeStore(context, (client) => client.call(KVService.deleteRange, request));
+    const revision = Number(header?.revision ?? 0n);
+    print({ deleted: Number(deleted), revision }, () => deletedText(deleted));
+    return OK;
+  },
+});
+
+const alarms = storeCommand({
+  name: 'alarm',
+  summary: 'Show whether a store is full and refuses puts, or clear that alarm.',
+  details: 'Exit code 1 while there is an alarm.',
+  examples: ['synodctl kv alarm', 'synodctl kv alarm --off'],
+  takes: syntax().option('--off', 'clear the alarm, after you have freed space'),
+  async run(_args, { off = false }, { io, print, place }) {
+    const on = await withStore(place, async (client) => {
+      const ask = async (action: AlarmRequest_AlarmAction, alarm: AlarmMember): Promise<AlarmMember[]> =>
+        (
+          await client.call(
+            MaintenanceService.alarm,
+            { action, ...alarm },
+            { repeatable: action === AlarmRequest_AlarmAction.GET },
+          )
+        ).alarms;
+      const present = await ask(AlarmRequest_AlarmAction.GET, { memberID: 0n, alarm: AlarmType.NONE }).catch(
+        (error: unknown) => {
+          // The same method also changes alarms, but this call only reads.
+          throw error instanceof ClientError ? error.withOutcome('none') : error;
+        },
+      );
+      if (!off) return present;
+      await changeBy(io, client, async () => {
+        for (const [done, alarm] of present.entries())
+          await ask(AlarmRequest_AlarmAction.DEACTIVATE, alarm).catch((error: unknown) => {
+            throw done > 0 && error instanceof ClientError ? error.withOutcome('unknown') : error;
+          });
+      });
+      return [];
+    });
+    const names = on.map(({ memberID, alarm }) => ({ member: memberID.toString(16), alarm: alarmTypeToJSON(alarm) }));
+    print({ alarms: names }, () => {
+      if (on.length === 0) return off ? 'no alarm is on any more' : 'there is no alarm';
+      return names.map(({ member, alarm }) => `${alarm}, raised by member ${member}`);
+    });
+    return on.length === 0 ? OK : EXIT.refused;
+  },
+});
+
+const compact = storeCommand({
+  name: 'compact',
+  summary: 'Discard the history before a revision, to free space.',
+  examples: ['synodctl kv compact 100000', 'synodctl kv compact --keep 1000'],
+  takes: syntax()
+    .argument('[revision]', 'the first revision that stays readable', wholeNumber('REVISION', 1))
+    .option('--keep <n>', 'instead of a revision: keep the latest n revisions readable', wholeNumber('--keep', 1)),
+  async run([fixed], { keep }, context) {
+    const { io, print, place } = context;
+    if ((fixed === undefined) === (keep === undefined))
+      throw new UsageError('give the first REVISION that stays readable, or --keep N for the latest N revisions');
+    const revision = await withStore(place, async (client) => {
+      const look = RangeRequest.fromPartial({ key: Uint8Array.of(0), countOnly: true });
+      const now = async (): Promise<number> =>
+        Number((await client.call(KVService.range, look, { repeatable: true })).header?.revision ?? 0n);
+      const first = fixed ?? (await now()) - (keep ?? 0) + 1;
+      if (first < 1) return undefined;
+      try {
+        await changeBy(io, client, () => client.call(KVService.compact, { revision: BigInt(first), physical: false }));
+      } catch (error) {
+        // No more than those are left, as after the last run on an idle store.
+        if (hasReason(error, 'compacted') && fixed === undefined) return undefined;
+        throw error;
+      }
+      return first;
+    });
+    print({ compacted: revision ?? null }, () =>
       revision === undefined
         ? 'there are no more revisions than that'
         : `what was replaced before revision ${revision} cannot be read any more`,
     );
-  return OK;
-}
-
-export async function transact(options: TxnOptions, context: StoreContext): Promise<number> {
-  const { io, json } = context;
-  const form = formOf(options);
-  const operations = (given: readonly string[] = [], flag: string): RequestOp[] =>
-    given.map((each) => readOperation(each, form, flag));
-  const request = {
-    compare: (options.if ?? []).map((each) => readCondition(each, form)),
-    success: operations(options.then, '--then'),
-    failure: operations(options.else, '--else'),
-  };
-  if (request.success.length + request.failure.length === 0) throw new UsageError('give at least one --then or --else');
-  const { succeeded, responses, header } = await changeStore(context, (client) => client.call(KVService.txn, request));
-  const revision = Number(header?.revision ?? 0n);
-  if (json) io.out(JSON.stringify({ succeeded, revision, results: responses.map((each) => jsonResult(each, form)) }));
-  else {
-    for (const response of responses) for (const line of resultLines(response, form)) io.out(line);
-    if (!succeeded) io.err('the conditions (--if) do not hold');
-  }
-  return succeeded ? OK : EXIT.refused;
-}
-
-export async function watchKeys(given: string, options: KeysOptions, context: StoreContext): Promise<number> {
-  const { io, place } = context;
-  const form = formOf(options);
-  const isPrefix = options.prefix ?? false;
-  const span = spanOf(isPrefix ? readKey(given) : requireKey(given), isPrefix);
-  const limit = options.limit === undefined ? Infinity : parseNumber(options.limit, '--limit', 1);
-  const from = revisionOf(options.rev);
-  let told = 0;
-  return withStore(place, async (client) => {
-    try {
-      for await (const event of follow(client, span, { from, signal: io.signal, lostMsMax: place.timeoutMs })) {
-        printEvent(event, form, context);
-        if (++told >= limit) break;
-      }
-    } catch (error) {
-      if (!io.signal.aborted) throw error;
-    }
     return OK;
-  });
-}
+  },
+});
 
-/** 0: the present one. Throws UsageError. */
-export function revisionOf(given: string | undefined): bigint {
-  return given === undefined ? 0n : BigInt(parseNumber(given, '--rev', 1));
-}
+const txn = storeCommand({
+  name: 'txn',
+  summary: 'Run several operations atomically, depending on conditions.',
+  details: 'Exit code 1 if a condition does not hold.',
+  examples: [
+    "synodctl kv txn --if 'absent greeting' --then 'put greeting hello' --else 'get greeting'",
+    "synodctl kv txn --if 'value a = 1' --then 'put a 2' 'del b'",
+  ],
+  takes: syntax(FORM_FLAGS)
+    .option(
+      '--if <condition...>',
+      "'exists KEY', 'absent KEY', or 'value|revision|created|version|lease KEY =|!=|<|> WHAT'",
+    )
+    .option(
+      '--then <operation...>',
+      "run if all conditions hold: 'put KEY VALUE', 'get KEY', 'del KEY' or 'get --prefix KEY'",
+    )
+    .option('--else <operation...>', 'run if a condition does not hold'),
+  async run(_args, options, context) {
+    const { io, print } = context;
+    const form = formOf(options);
+    const operations = (given: readonly string[] = [], flag: string): RequestOp[] =>
+      given.map((each) => readOperation(each, form, flag));
+    const request = {
+      compare: (options.if ?? []).map((each) => readCondition(each, form)),
+      success: operations(options.then, '--then'),
+      failure: operations(options.else, '--else'),
+    };
+    if (request.success.length + request.failure.length === 0)
+      throw new UsageError('give at least one --then or --else');
+    const { succeeded, responses, header } = await changeStore(context, (client) =>
+      client.call(KVService.txn, request),
+    );
+    const revision = Number(header?.revision ?? 0n);
+    print({ succeeded, revision, results: responses.map((each) => jsonResult(each, form)) }, () =>
+      responses.flatMap((response) => resultLines(response, form)),
+    );
+    if (!succeeded && !context.json) io.err('the conditions (--if) do not hold');
+    return succeeded ? OK : EXIT.refused;
+  },
+});
 
-/** Throws UsageError. */
-export function requireKey(given: string): Uint8Array {
-  const key = readKey(given);
-  if (key.length === 0) throw new UsageError('the KEY is empty');
-  return key;
-}
+const watch = storeCommand({
+  name: 'watch',
+  summary: 'Print the changes of a key as they happen, until Ctrl-C.',
+  examples: ['synodctl kv watch config/ --prefix'],
+  takes: syntax(FORM_FLAGS)
+    .argument('<key>')
+    .option('--prefix', 'watch all keys with this prefix')
+    .option('--rev <revision>', 'begin with the past changes from this revision on', wholeNumber('--rev', 1))
+    .option('--limit <n>', 'stop after this many changes', wholeNumber('--limit', 1)),
+  async run([given], options, context) {
+    const { io, place } = context;
+    const form = formOf(options);
+    const isPrefix = options.prefix ?? false;
+    const span = spanOf(isPrefix ? readKey(given) : requireKey(given), isPrefix);
+    const limit = options.limit ?? Infinity;
+    const from = BigInt(options.rev ?? 0);
+    let printed = 0;
+    return withStore(place, async (client) => {
+      try {
+        for await (const event of follow(client, span, { from, signal: io.signal, lostMsMax: place.timeoutMs })) {
+          printEvent(event, form, context);
+          if (++printed >= limit) break;
+        }
+      } catch (error) {
+        if (!io.signal.aborted) throw error;
+      }
+      return OK;
+    });
+  },
+});
 
-function printEvent({ type, kv }: Event, form: Form, { io, json }: StoreContext): void {
+export const kvCommands = group('kv', 'Use keys, leases, locks and elections in a store, or in an etcd.', [
+  get,
+  put,
+  del,
+  txn,
+  watch,
+  keyHistoryCommand,
+  diffCommand,
+  changesCommand,
+  usageCommand,
+  undoCommand,
+  compact,
+  alarms,
+  lockCommand,
+  electCommand,
+  leaseCommands,
+]);
+
+function printEvent({ type, kv }: Event, form: Form, { print }: StoreContext): void {
   if (kv === undefined) return;
   const revision = Number(kv.modRevision);
-  if (type === Type.DELETE)
-    io.out(json ? JSON.stringify({ type: 'del', ...jsonKey(kv.key), revision }) : `del\t${showKey(kv.key)}`);
-  else io.out(json ? JSON.stringify({ type: 'put', ...jsonKeyValue(kv, form) }) : `put\t${line(kv, form)}`);
+  if (type === Type.DELETE) print({ type: 'del', ...jsonKey(kv.key), revision }, () => `del\t${showKey(kv.key)}`);
+  else print({ type: 'put', ...jsonKeyValue(kv, form) }, () => `put\t${line(kv, form)}`);
 }
 
 function line({ key, value }: KeyValue, form: Form): string {

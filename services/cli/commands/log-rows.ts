@@ -65,7 +65,7 @@ function shownLog(row: LogRow): Row {
   const each = Object.entries(row.applied).map(([id, slot]) => `${slot} at learner ${id}`);
   return {
     cells: [
-      showName(row.log),
+      { text: showName(row.log), tone: row.isStopped ? 'bad' : undefined },
       leaderText(row),
       row.ballot ?? '–',
       String(row.end),

@@ -3,57 +3,73 @@ import { RESERVED_LOG_PREFIX } from '../../../shared/base/limits.ts';
 import { formatBallot } from '../../../shared/paxos/ballot.ts';
 import { ClientError } from '../../../shared/client/index.ts';
 import type { Entry, Page, ReadOptions, SynodClient } from '../../../shared/client/index.ts';
-import { OK, parseNumber, withClient } from '../context.ts';
-import type { CommonOptions, Context } from '../context.ts';
+import { OK, withClient } from '../context.ts';
+import type { Context } from '../context.ts';
 import { showLine } from '../../../shared/ops/text.ts';
 import { jsonValue, showValue } from '../../../shared/ops/values.ts';
+import { Option } from '@commander-js/extra-typings';
+import { retentionCommands } from './retention.ts';
+import { clusterCommand } from '../declare.ts';
+import { syntax, LOG_FLAG } from '../flags.ts';
+import type { FlagsOf } from '../flags.ts';
+import { wholeNumber } from '../parse.ts';
 
-export interface LogOptions extends CommonOptions {
-  readonly log: string;
-  readonly from?: string;
-  readonly tail?: string;
-  readonly limit?: string;
-  readonly all?: boolean;
-  readonly local?: boolean;
-  readonly base64?: boolean;
-}
+const ENTRY_FLAGS = syntax(LOG_FLAG)
+  .option('--all', 'include no-ops, duplicates and session openings')
+  .option('--base64', 'print values as base64');
 
 const LIMIT = 100;
 
-export async function showLog(options: LogOptions, context: Context): Promise<number> {
-  let from = parseNumber(options.from ?? '0', '--from', 0);
-  const tail = options.tail === undefined ? undefined : parseNumber(options.tail, '--tail', 1);
-  let left = tail ?? (options.limit === undefined ? LIMIT : parseNumber(options.limit, '--limit', 1));
-  const isLocal = options.local === true;
-  // The first page finds out where the end is. Another learner, which may be behind, has to come that far before it gives the rest.
-  // A local read goes on to an empty page instead: a stopped log seems to end where it stopped, and only a read from there says so.
-  let end: number | undefined;
-  return withClient(context, ['learner'], async (client) => {
-    const read: Read = (range) =>
-      client.read(options.log, { linearizable: !isLocal, all: options.all ?? false, ...range });
-    if (tail !== undefined) ({ from, end } = await lastOf(tail, read, isLocal));
-    for (;;) {
-      const page = await read({
-        from,
-        limit: Math.min(left, 1_000),
-        ...(end === undefined || isLocal ? {} : { to: end }),
-      });
-      if (isLocal && page.applied < (end ?? 0))
-        context.io.err(`another learner answers now, which has only the slots below ${page.applied}`);
-      end = isLocal ? page.applied : (end ?? page.applied);
-      if (from < page.first) context.io.err(`the slots below ${page.first} were dropped; ${whyDropped(options.log)}`);
-      for (const entry of page.entries) print(entry, options, context);
-      left -= page.entries.length;
-      if (page.next <= from || (page.next >= end && !isLocal)) return OK;
-      from = page.next;
-      if (left > 0) continue;
-      if (options.limit !== undefined) return OK;
-      const hasMore = from < end || (await read({ from, limit: 1 })).next > from;
-      if (hasMore && tail === undefined) context.io.err(`… and more: --from ${from}, or --limit N for longer pages`);
-      return OK;
-    }
-  });
-}
+export const logCommand = clusterCommand({
+  name: 'log',
+  summary: 'Show the chosen values of a log, slot by slot.',
+  examples: ['synodctl log --log orders --from 100 --limit 20', 'synodctl log --log orders --tail 10'],
+  takes: syntax(ENTRY_FLAGS)
+    .option('--from <slot>', 'the first slot (default 0)', wholeNumber('--from', 0))
+    .option('--limit <n>', `maximum number of entries (default ${LIMIT})`, wholeNumber('--limit', 1))
+    .addOption(
+      new Option('--tail <n>', 'show only the last n entries; not with --from or --limit')
+        .argParser(wholeNumber('--tail', 1))
+        .conflicts(['from', 'limit']),
+    )
+    .option('--local', 'read what one learner has, without asking a quorum where the log ends'),
+  usageHint: '(see --help; to name a log, use --log)',
+  subcommands: retentionCommands,
+  async run(_args, options, context) {
+    const { tail } = options;
+    let from = options.from ?? 0;
+    let left = tail ?? options.limit ?? LIMIT;
+    const isLocal = options.local === true;
+    // The first page finds out where the end is. Another learner, which may be behind, has to come that far before it gives the rest.
+    // A local read goes on to an empty page instead: a stopped log seems to end where it stopped, and only a read from there says so.
+    let end: number | undefined;
+    return withClient(context, ['learner'], async (client) => {
+      const read: Read = (range) =>
+        client.read(options.log, { linearizable: !isLocal, all: options.all ?? false, ...range });
+      if (tail !== undefined) ({ from, end } = await lastOf(tail, read, isLocal));
+      for (;;) {
+        const page = await read({
+          from,
+          limit: Math.min(left, 1_000),
+          ...(end === undefined || isLocal ? {} : { to: end }),
+        });
+        if (isLocal && page.applied < (end ?? 0))
+          context.io.err(`another learner answers now, which has only the slots below ${page.applied}`);
+        end = isLocal ? page.applied : (end ?? page.applied);
+        if (from < page.first) context.io.err(`the slots below ${page.first} were dropped; ${whyDropped(options.log)}`);
+        for (const entry of page.entries) printEntry(entry, options, context);
+        left -= page.entries.length;
+        if (page.next <= from || (page.next >= end && !isLocal)) return OK;
+        from = page.next;
+        if (left > 0) continue;
+        if (options.limit !== undefined) return OK;
+        const hasMore = from < end || (await read({ from, limit: 1 })).next > from;
+        if (hasMore && tail === undefined) context.io.err(`… and more: --from ${from}, or --limit N for longer pages`);
+        return OK;
+      }
+    });
+  },
+});
 
 type Read = (range: ReadOptions) => Promise<Page>;
 
@@ -79,26 +95,33 @@ async function lastOf(count: number, read: Read, isLocal: boolean): Promise<{ fr
   return { from: 0, end };
 }
 
-export async function subscribe(options: LogOptions, context: Context): Promise<number> {
-  const given = options.from === undefined ? undefined : parseNumber(options.from, '--from', 0);
-  const limit = options.limit === undefined ? Infinity : parseNumber(options.limit, '--limit', 1);
-  return withClient(context, ['learner'], async (client) => {
-    let count = 0;
-    const { signal } = context.io;
-    const from = given ?? (await nextSlot(client, options.log, signal));
-    if (given === undefined && from > 0)
-      context.io.err(`waiting for values from slot ${from} on; --from 0 shows earlier ones`);
-    else void sayIfNew(client, options.log, context);
-    const onWaiting = ({ message }: ClientError): void => {
-      context.io.err(showLine(`still trying: ${message}`));
-    };
-    for await (const entry of client.subscribe(options.log, { from, all: options.all ?? false, onWaiting, signal })) {
-      print(entry, options, context);
-      if (++count >= limit) break;
-    }
-    return OK;
-  });
-}
+export const subscribeCommand = clusterCommand({
+  name: 'subscribe',
+  summary: 'Show the new values of a log as they are applied, until Ctrl-C.',
+  examples: ['synodctl subscribe --log orders', 'synodctl subscribe --log orders --from 0'],
+  takes: syntax(ENTRY_FLAGS)
+    .option('--from <slot>', 'the first slot (default: the end of the log)', wholeNumber('--from', 0))
+    .option('--limit <n>', 'stop after this many entries', wholeNumber('--limit', 1)),
+  async run(_args, options, context) {
+    const { from: given, limit = Infinity } = options;
+    return withClient(context, ['learner'], async (client) => {
+      let count = 0;
+      const { signal } = context.io;
+      const from = given ?? (await nextSlot(client, options.log, signal));
+      if (given === undefined && from > 0)
+        context.io.err(`waiting for values from slot ${from} on; --from 0 shows earlier ones`);
+      else void sayIfNew(client, options.log, context);
+      const onWaiting = ({ message }: ClientError): void => {
+        context.io.err(showLine(`still trying: ${message}`));
+      };
+      for await (const entry of client.subscribe(options.log, { from, all: options.all ?? false, onWaiting, signal })) {
+        printEntry(entry, options, context);
+        if (++count >= limit) break;
+      }
+      return OK;
+    });
+  },
+});
 
 /** The first slot that is not applied. The read is linearizable, so every proposal that was answered before it has a lower slot. */
 async function nextSlot(client: SynodClient, log: string, signal: AbortSignal): Promise<number> {
@@ -117,20 +140,18 @@ async function sayIfNew(client: SynodClient, log: string, { io }: Context): Prom
   if (end === 0) io.err(`there is no log ${JSON.stringify(log)} yet: waiting for its first value`);
 }
 
-function print(entry: Entry, options: LogOptions, { io, json }: Context): void {
+function printEntry(entry: Entry, options: FlagsOf<typeof ENTRY_FLAGS>, { print }: Context): void {
   const { slot, kind, effect, client, session, sequence } = entry;
   const base64 = options.base64 ?? false;
   const ballot = entry.ballot === undefined ? undefined : formatBallot(entry.ballot);
-  if (json) {
-    const id = kind === 'no-op' ? {} : { client, session, sequence };
-    io.out(JSON.stringify({ slot, ballot: ballot ?? null, kind, effect, ...id, ...jsonValue(entry.value, base64) }));
-    return;
-  }
-  const what =
-    kind === 'proposal' || kind === 'decree'
-      ? `${showValue(entry.value, base64)}${effect === 'applied' ? '' : `  (${effect})`}`
-      : `(${kind}${kind === 'session' ? ` of ${client}` : ''})`;
-  io.out(`slot ${slot}  ballot ${ballot ?? '–'}  ${what}`);
+  const id = kind === 'no-op' ? {} : { client, session, sequence };
+  print({ slot, ballot: ballot ?? null, kind, effect, ...id, ...jsonValue(entry.value, base64) }, () => {
+    const what =
+      kind === 'proposal' || kind === 'decree'
+        ? `${showValue(entry.value, base64)}${effect === 'applied' ? '' : `  (${effect})`}`
+        : `(${kind}${kind === 'session' ? ` of ${client}` : ''})`;
+    return `slot ${slot}  ballot ${ballot ?? '–'}  ${what}`;
+  });
 }
 
 function whyDropped(log: string): string {

@@ -8,7 +8,8 @@ import { showLine } from '../../../shared/ops/text.ts';
 import { LearnerServiceService } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
 import type { MachineStatus } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
 import { OK } from '../context.ts';
-import type { Context } from '../context.ts';
+import { clusterCommand, group } from '../declare.ts';
+import { syntax } from '../flags.ts';
 
 /** This many hex digits of a hash tell modules apart. */
 const HASH_DIGITS = 12;
@@ -19,36 +20,43 @@ interface Row extends MachineStatus {
   readonly moduleHash: string | null;
 }
 
-export async function listMachines(context: Context): Promise<number> {
-  const { out, err, signal } = context.io;
-  const addresses = context.endpoints.reachable('learner');
-  const request = { header: clientHeader() };
-  const answers = await Promise.allSettled(
-    addresses.map((address) =>
-      untilInterrupted(
-        ask(context, 'learner', address, LearnerServiceService.status, request, context.timeoutMs),
-        signal,
+const list = clusterCommand({
+  name: 'list',
+  summary: "List each learner's state machines, with their versions and the hash of their module.",
+  examples: ['synodctl machine list'],
+  takes: syntax(),
+  async run(_args, _flags, context) {
+    const { err, signal } = context.io;
+    const addresses = context.endpoints.reachable('learner');
+    const request = { header: clientHeader() };
+    const answers = await Promise.allSettled(
+      addresses.map((address) =>
+        untilInterrupted(
+          ask(context, 'learner', address, LearnerServiceService.status, request, context.timeoutMs),
+          signal,
+        ),
       ),
-    ),
-  );
-  const errors = answers.flatMap((each) => (each.status === 'rejected' ? [each.reason as Error] : []));
-  if (errors[0] !== undefined && errors.length === answers.length) throw errors[0];
-  const statuses = answers.flatMap((each) => (each.status === 'fulfilled' ? (each.value ?? []) : []));
-  // One learner may answer at two addresses.
-  const rows = [...new Map(statuses.map((status) => [status.header?.id ?? 0, status]))]
-    .flatMap(([learner, { machines, moduleHash }]) =>
-      machines.map((machine): Row => ({
-        ...machine,
-        learner,
-        moduleHash: MACHINES.has(machine.name) ? null : moduleHash,
-      })),
-    )
-    .sort((a, b) => a.name.localeCompare(b.name, 'en') || a.learner - b.learner);
-  for (const error of errors) err(showLine(`a learner is missing from the list: ${messageOf(error)}`));
-  if (context.json) for (const row of rows) out(JSON.stringify(row));
-  else for (const line of table(['machine', 'learner', 'version', 'in use', 'module'], rows.map(cellsOf))) out(line);
-  return OK;
-}
+    );
+    const errors = answers.flatMap((each) => (each.status === 'rejected' ? [each.reason as Error] : []));
+    if (errors[0] !== undefined && errors.length === answers.length) throw errors[0];
+    const statuses = answers.flatMap((each) => (each.status === 'fulfilled' ? (each.value ?? []) : []));
+    // One learner may answer at two addresses.
+    const rows = [...new Map(statuses.map((status) => [status.header?.id ?? 0, status]))]
+      .flatMap(([learner, { machines, moduleHash }]) =>
+        machines.map((machine): Row => ({
+          ...machine,
+          learner,
+          moduleHash: MACHINES.has(machine.name) ? null : moduleHash,
+        })),
+      )
+      .sort((a, b) => a.name.localeCompare(b.name, 'en') || a.learner - b.learner);
+    for (const error of errors) err(showLine(`a learner is missing from the list: ${messageOf(error)}`));
+    context.print(rows, () => table(['machine', 'learner', 'version', 'in use', 'module'], rows.map(cellsOf)));
+    return OK;
+  },
+});
+
+export const machineCommands = group('machine', 'Show the state machines of the learners.', [list]);
 
 function cellsOf({ name, learner, version, versionInUse, moduleHash }: Row): string[] {
   const module = moduleHash === null ? 'built in' : moduleHash.slice(0, HASH_DIGITS) || 'no file';

@@ -5,33 +5,34 @@ import { OK, withClient } from '../context.ts';
 import type { Context } from '../context.ts';
 import { changeBy } from '../one-change.ts';
 import { jsonValue, parseValue, showValue } from '../../../shared/ops/values.ts';
+import { clusterCommand } from '../declare.ts';
+import { syntax } from '../flags.ts';
 
-export interface MachineOptions {
-  readonly base64?: boolean;
-}
+const BASE64_FLAG = syntax().option('--base64', 'read and print bytes as base64');
 
-export async function execute(
-  machine: string,
-  command: string,
-  { base64 = false }: MachineOptions,
-  context: Context,
-): Promise<number> {
-  const { slot, result } = await executeBytes(machine, parseValue(command, base64), context);
-  if (context.json) context.io.out(JSON.stringify({ slot, ...jsonValue(result, base64) }));
-  else context.io.out(showValue(result, base64));
-  return OK;
-}
+export const executeCommand = clusterCommand({
+  name: 'execute',
+  summary: 'Execute a command on a state machine, and print its result.',
+  examples: [`synodctl execute counters '{"add":"visits"}'`],
+  takes: syntax(BASE64_FLAG).argument('<machine>').argument('<command>'),
+  async run([machine, command], { base64 = false }, context) {
+    const { slot, result } = await executeBytes(machine, parseValue(command, base64), context);
+    context.print({ slot, ...jsonValue(result, base64) }, () => showValue(result, base64));
+    return OK;
+  },
+});
 
-export async function ask(
-  machine: string,
-  question: string,
-  { base64 = false }: MachineOptions,
-  context: Context,
-): Promise<number> {
-  const answer = await askBytes(machine, parseValue(question, base64), context);
-  context.io.out(context.json ? JSON.stringify(jsonValue(answer, base64)) : showValue(answer, base64));
-  return OK;
-}
+export const askCommand = clusterCommand({
+  name: 'ask',
+  summary: 'Query a state machine without changing it.',
+  examples: [`synodctl ask counters '{"get":"visits"}'`],
+  takes: syntax(BASE64_FLAG).argument('<machine>').argument('<question>'),
+  async run([machine, question], { base64 = false }, context) {
+    const answer = await askBytes(machine, parseValue(question, base64), context);
+    context.print(jsonValue(answer, base64), () => showValue(answer, base64));
+    return OK;
+  },
+});
 
 /** Has a command applied, and returns its result. */
 export function executeBytes(machine: string, command: Uint8Array, context: Context): Promise<Executed> {

@@ -10,9 +10,9 @@ import type {
   StreamAnswer,
 } from '../../../shared/client/index.ts';
 import { formatBallot } from '../../../shared/paxos/ballot.ts';
-import type { Context } from '../context.ts';
 import { showName, countText } from '../../../shared/ops/text.ts';
 import { jsonValue, showValue } from '../../../shared/ops/values.ts';
+import type { Output } from '../output.ts';
 
 /** Numbers of values, from the first to the last. */
 type Range = [number, number];
@@ -27,7 +27,7 @@ export class Printer {
   readonly refused: Range[] = [];
   /** No value of `unknown` is in a slot below this one. */
   unknownFrom = Infinity;
-  readonly #context: Context;
+  readonly #output: Output;
   readonly log: string;
   /** What the values are to whoever gave them: lines or values. */
   readonly unit: string;
@@ -41,8 +41,8 @@ export class Printer {
   #nextSlot = 0;
   #stream: ProposeStream | undefined;
 
-  constructor(context: Context, log: string, base64: boolean, unit: string, isQuiet = false) {
-    this.#context = context;
+  constructor(output: Output, log: string, base64: boolean, unit: string, isQuiet = false) {
+    this.#output = output;
     this.log = log;
     this.unit = unit;
     this.#base64 = base64;
@@ -82,17 +82,14 @@ export class Printer {
   #told(sequence: number, progress: Progress, ms: number): void {
     // The line of the proposal itself says it.
     if (progress.kind === 'chosen') return;
-    const { io, json } = this.#context;
+
     const ballot = 'ballot' in progress ? formatBallot(progress.ballot) : null;
-    if (json) {
-      const { kind } = progress;
-      io.out(
-        JSON.stringify({ log: this.log, value: sequence, progress: { ...progress, kind, ballot }, ms: round(ms) }),
-      );
-      return;
-    }
+
     const which = this.#sent > 1 || this.#stream !== undefined ? `value ${sequence}  ` : '';
-    io.out(`${showName(this.log)}  ${which}${progressText(progress, ballot)}  after ${round(ms)} ms`);
+    this.#output.print(
+      { log: this.log, value: sequence, progress: { ...progress, ballot }, ms: round(ms) },
+      () => `${showName(this.log)}  ${which}${progressText(progress, ballot)}  after ${round(ms)} ms`,
+    );
   }
 
   /** `from`: `nextSlot` before the value was sent. If the value is chosen, its slot is not below that. */
@@ -138,27 +135,23 @@ export class Printer {
   proposed(where: Proposed, value: Uint8Array, note = ''): void {
     // The exit code does not tell that a decree has another's value.
     if (this.#isQuiet && note === '') return;
-    const { io, json } = this.#context;
+
     const ballot = where.ballot === undefined ? undefined : formatBallot(where.ballot);
     const { log, slot, leader } = where;
-    if (json) {
-      const own = note === '';
-      io.out(
-        JSON.stringify({
-          log,
-          slot,
-          ballot: ballot ?? null,
-          leader: leader ?? null,
-          own,
-          id: formatProposalId(where.id),
-          ...(where.path === undefined ? {} : { path: where.path, rounds: where.rounds ?? null }),
-          ...jsonValue(value, this.#base64),
-        }),
-      );
-    } else
-      io.out(
+    this.#output.print(
+      {
+        log,
+        slot,
+        ballot: ballot ?? null,
+        leader: leader ?? null,
+        own: note === '',
+        id: formatProposalId(where.id),
+        ...(where.path === undefined ? {} : { path: where.path, rounds: where.rounds ?? null }),
+        ...jsonValue(value, this.#base64),
+      },
+      () =>
         `${showName(log)}  slot ${slot}  ballot ${ballot ?? '–'}  ${showValue(value, this.#base64)}${wayOf(where)}${note}`,
-      );
+    );
   }
 
   decided(decided: Decided): void {

@@ -12,37 +12,66 @@ import {
   type QuorumPhase,
   type QuorumSystem,
 } from '../../../shared/paxos/quorum/quorum.ts';
-import { parseNumber } from '../context.ts';
 import { EXIT } from '../exit.ts';
 import { UsageError } from '../../../shared/ops/usage.ts';
-import type { Io } from '../io.ts';
 import { legalSystems } from '../../../shared/ops/configuration/operator.ts';
 import { table } from '../../../shared/ops/table.ts';
 import { shellText, showLine } from '../../../shared/ops/text.ts';
-
-export interface QuorumOptions {
-  readonly acceptors?: string;
-  readonly q1?: string;
-  readonly q2?: string;
-  readonly qf?: string;
-  readonly grid?: string;
-  readonly weights?: string;
-  readonly sets?: string;
-  readonly json?: boolean;
-}
+import { setQuorumCommand } from './change.ts';
+import { command } from '../declare.ts';
+import { syntax, JSON_FLAG } from '../flags.ts';
+import type { FlagsOf } from '../flags.ts';
+import { wholeNumber } from '../parse.ts';
+import type { Output } from '../output.ts';
 
 const PHASES = ['phase1', 'phase2', 'fast'] as const satisfies readonly QuorumPhase[];
 
+const QUORUM_SYNTAX = syntax(JSON_FLAG)
+  .argument('[system]')
+  .option(
+    '--acceptors <n>',
+    'number of acceptors, 3 to 7 (default: those that the system names, or 3)',
+    wholeNumber('--acceptors', ACCEPTORS_MIN, ACCEPTORS_MAX),
+  )
+  .option(
+    '--q1 <n>',
+    'how many acceptors (or how much weight) must promise, to elect a leader and for linearizable reads',
+    wholeNumber('--q1', 0),
+  )
+  .option('--q2 <n>', 'how many must vote to choose a value', wholeNumber('--q2', 0))
+  .option(
+    '--qf <n>',
+    'how many must vote to choose a value in a fast ballot (default: the fewest that is safe)',
+    wholeNumber('--qf', 0),
+  )
+  .option('--grid <RxC>', 'rows x columns: one acceptor of each column must promise, and a whole column must vote')
+  .option('--weights <list>', 'ID=WEIGHT,…: --q1, --q2 and --qf are then sums of weights')
+  .option('--sets <sets>', 'ID+ID,…/ID+ID,…[/ID+ID,…]: list the quorums of phase 1, of phase 2 and of fast ballots');
+
 /** Prints the systems that are legal, or judges the one that is given. An unsafe one is refused, with exit code 1. */
-export function quorum(given: string | undefined, options: QuorumOptions, io: Io): number {
-  const asked = settingOf(given, options);
-  const ids = idsOf(asked, options.acceptors);
-  if (asked === undefined) return showAll(ids, options.json === true, io);
-  return showOne(asked, ids, options.json === true, io);
-}
+export const quorumCommand = command({
+  name: 'quorum',
+  summary: 'Show which quorum systems are safe, and how many losses each tolerates.',
+  examples: [
+    'synodctl quorum --acceptors 5',
+    'synodctl quorum --acceptors 4 --q1 3 --q2 2',
+    'synodctl quorum --grid 2x3',
+    'synodctl quorum --weights 1=2,2=1,3=1 --q1 3 --q2 2',
+    'synodctl quorum --sets 1+2,3+4/1+3,2+4',
+    'synodctl quorum weighted:1=2,2=1,3=1:3,2 --json',
+  ],
+  takes: QUORUM_SYNTAX,
+  subcommands: [setQuorumCommand],
+  run([given], options, output) {
+    const asked = settingOf(given, options);
+    const ids = idsOf(asked, options.acceptors);
+    if (asked === undefined) return showAll(ids, output);
+    return showOne(asked, ids, output);
+  },
+});
 
 /** The system that the command line asks about; undefined where it asks about none. */
-function settingOf(given: string | undefined, options: QuorumOptions): string | undefined {
+function settingOf(given: string | undefined, options: FlagsOf<typeof QUORUM_SYNTAX>): string | undefined {
   const { q1, q2, qf, grid, weights, sets } = options;
   const ways = [given, grid, sets, weights].filter((way) => way !== undefined);
   if (ways.length > 1 || (ways.length === 1 && weights === undefined && (q1 ?? q2 ?? qf) !== undefined))
@@ -52,8 +81,7 @@ function settingOf(given: string | undefined, options: QuorumOptions): string | 
   const sizes = (): string => {
     if (q1 === undefined || q2 === undefined)
       throw new UsageError('--q1 and --q2 belong together: how many promise, and how many choose');
-    const numbers = [parseNumber(q1, '--q1', 0), parseNumber(q2, '--q2', 0)];
-    return [...numbers, ...(qf === undefined ? [] : [parseNumber(qf, '--qf', 0)])].join(',');
+    return [q1, q2, ...(qf === undefined ? [] : [qf])].join(',');
   };
   const setting =
     given ??
@@ -71,10 +99,10 @@ function settingOf(given: string | undefined, options: QuorumOptions): string | 
 }
 
 /** The acceptors' ids: those that the system names, or from 1 on. */
-function idsOf(setting: string | undefined, acceptors: string | undefined): readonly number[] {
+function idsOf(setting: string | undefined, acceptors: number | undefined): readonly number[] {
   const named = setting === undefined ? undefined : idsNamed(setting);
   if (acceptors === undefined && named !== undefined) return named;
-  const count = parseNumber(acceptors ?? String(ACCEPTORS_MIN), '--acceptors', ACCEPTORS_MIN, ACCEPTORS_MAX);
+  const count = acceptors ?? ACCEPTORS_MIN;
   return named?.length === count ? named : Array.from({ length: count }, (_, i) => i + 1);
 }
 
@@ -119,20 +147,21 @@ function rowOf(system: QuorumSystem, ids: readonly number[]): SystemRow {
   return { system: system.setting, name: system.name, acceptors: ids, phase1, phase2, fast: phase('fast') };
 }
 
-function showAll(ids: readonly number[], json: boolean, io: Io): number {
-  const rows = legalSystems(ids).map((system) => rowOf(system, ids));
-  if (json) {
-    for (const row of rows) io.out(JSON.stringify({ legal: true, ...row }));
-    return EXIT.ok;
-  }
-  io.out(`Quorum systems of ${ids.length} acceptors, and how many losses each survives.`);
-  io.out('');
+function showAll(ids: readonly number[], { print }: Output): number {
+  const rows = legalSystems(ids).map((system) => ({ legal: true, ...rowOf(system, ids) }));
   const head = ['--quorum', 'phase 1', 'survives', 'phase 2', 'survives', 'fast', 'survives'];
   const cells = (phase: PhaseRow | null): string[] => [countText(phase), lossText(phase)];
-  const lines = rows.map((row) => [row.system, ...PHASES.flatMap((phase) => cells(row[phase]))]);
-  for (const line of table(head, lines)) io.out(line);
-  io.out('');
-  for (const line of rows.some(isSixByMajority) ? [...LEGEND, ...SIX] : LEGEND) io.out(line);
+  print(rows, () => [
+    `Quorum systems of ${ids.length} acceptors, and how many losses each survives.`,
+    '',
+    ...table(
+      head,
+      rows.map((row) => [row.system, ...PHASES.flatMap((phase) => cells(row[phase]))]),
+    ),
+    '',
+    ...LEGEND,
+    ...(rows.some(isSixByMajority) ? SIX : []),
+  ]);
   return EXIT.ok;
 }
 
@@ -167,33 +196,31 @@ function lossText(phase: PhaseRow | null): string {
   return survivesAny === survivesAtBest ? String(survivesAny) : `${survivesAny} to ${survivesAtBest}`;
 }
 
-function showOne(asked: string, ids: readonly number[], json: boolean, io: Io): number {
+function showOne(asked: string, ids: readonly number[], { json, print }: Output): number {
   let system: QuorumSystem;
   try {
     system = quorumSystem(asked, ids);
   } catch (error) {
     if (!json || !(error instanceof UnsafeQuorumsError)) throw error;
     const { message, sets, nearest } = error;
-    io.out(JSON.stringify({ legal: false, system: asked, acceptors: ids, why: message, sets, nearest }));
+    print({ legal: false, system: asked, acceptors: ids, why: message, sets, nearest }, () => []);
     return EXIT.refused;
   }
   const row = rowOf(system, ids);
-  if (json) {
-    io.out(JSON.stringify({ legal: true, ...row }));
-    return EXIT.ok;
-  }
-  io.out(showLine(`${row.system} of ${ids.length} acceptors is safe.`));
-  io.out(`Every phase-1 quorum meets every phase-2 quorum${row.fast === null ? '. There are no fast quorums.' : ','}`);
-  if (row.fast !== null) io.out('and every two fast quorums in common.');
-  io.out('');
   const name = { phase1: 'phase 1', phase2: 'phase 2', fast: 'fast' };
   const lines = PHASES.map((phase) => {
     const each = row[phase];
     const quorums = each?.quorums ?? [];
     return [name[phase], countText(each), lossText(each), String(quorums.length), quorums[0]?.join('+') ?? '–'];
   });
-  for (const line of table(['', 'acceptors', 'survives', 'quorums', 'such as'], lines)) io.out(line);
-  io.out('');
-  for (const line of isSixByMajority(row) ? SIX : [`Give every role: --quorum ${shellText(row.system)}`]) io.out(line);
+  print({ legal: true, ...row }, () => [
+    showLine(`${row.system} of ${ids.length} acceptors is safe.`),
+    `Every phase-1 quorum meets every phase-2 quorum${row.fast === null ? '. There are no fast quorums.' : ','}`,
+    ...(row.fast === null ? [] : ['and every two fast quorums in common.']),
+    '',
+    ...table(['', 'acceptors', 'survives', 'quorums', 'such as'], lines),
+    '',
+    ...(isSixByMajority(row) ? SIX : [`Give every role: --quorum ${shellText(row.system)}`]),
+  ]);
   return EXIT.ok;
 }

@@ -6,77 +6,111 @@ import type { Retention, RetentionCommand, RetentionList, RetentionResult } from
 import { decodeJson, encodeJson } from '../../../shared/machine/json.ts';
 import { RETENTION_LOG } from '../../../shared/machine/machines.ts';
 import { CHECKPOINT_SPACING } from '../../../shared/replica/digest.ts';
-import { limitAfter, OK, parseNumber, parseSize, withClient } from '../context.ts';
+import { OK, withClient } from '../context.ts';
 import type { Context } from '../context.ts';
 import { names } from '../../../shared/ops/configuration/words.ts';
 import { askPlace } from '../../../shared/ops/gather.ts';
 import { untilInterrupted } from '../../../shared/ops/reach.ts';
 import { UsageError } from '../../../shared/ops/usage.ts';
-import { countText, showName } from '../../../shared/ops/text.ts';
+import { countText, showName, readName } from '../../../shared/ops/text.ts';
 import type { LearnerLog } from '../../../shared/wire/gen/synod/v1/learner.ts';
 import { confirmDeletion } from '../io.ts';
 import { executeAsSeen } from './machine.ts';
-
-export interface RetentionOptions {
-  readonly below?: string;
-  readonly slots?: string;
-  readonly bytes?: string;
-  readonly empty?: boolean;
-  readonly yes?: boolean;
-}
+import { clusterCommand } from '../declare.ts';
+import { syntax } from '../flags.ts';
+import { wholeNumber, size, orNone, applyLimit } from '../parse.ts';
 
 const MACHINE = 'retention';
 /** How long a learner may take to report on a log: one that is unreachable must not hold up the command. Milliseconds. */
 const BRIEF_MS = 2_000;
 
-export async function trimLog(log: string, options: RetentionOptions, context: Context): Promise<number> {
-  if (options.below === undefined)
-    throw new UsageError('--below SLOT is needed: the slots below it are dropped for good');
-  const below = parseNumber(options.below, '--below', 1);
-  const prepare = async (): Promise<RetentionCommand> => {
-    const loss = `The slots below ${below} will be deleted for good.`;
-    await confirmDeletion(context.io, options.yes, async () => `${await describeSlots(log, context)} ${loss}`);
-    return { trim: log, below };
-  };
-  const kept = await change(log, prepare, context);
-  if (kept.below > below) context.io.err(`Nothing has changed: the log was trimmed below slot ${kept.below} already.`);
-  return OK;
-}
+const trim = clusterCommand({
+  name: 'trim',
+  summary: 'Permanently delete the oldest entries of a log, at all learners.',
+  examples: ['synodctl log trim orders --below 100000'],
+  takes: syntax()
+    .argument('<log>', 'the name of the log', readName)
+    .option('--below <slot>', 'the first slot to keep', wholeNumber('--below', 1))
+    .option('--yes', 'do not ask for confirmation at a terminal'),
+  async run([log], { below, yes }, context) {
+    if (below === undefined) throw new UsageError('--below SLOT is needed: the slots below it are dropped for good');
 
-export async function keepOfLog(log: string, options: RetentionOptions, context: Context): Promise<number> {
-  if ((options.slots ?? options.bytes) === undefined)
-    throw new UsageError('name a limit: --slots or --bytes. To keep everything, give --slots none --bytes none');
-  const slots = limitAfter(options.slots, (given) => parseNumber(given, '--slots', 1));
-  const bytes = limitAfter(options.bytes, (given) => parseSize(given, '--bytes'));
-  // The state machine replaces both limits, so the command repeats the one that is to stay.
-  const prepare = async (client: SynodClient): Promise<RetentionCommand> => {
-    const present = await findLimits(client, log);
-    return { keep: log, slots: slots(present?.slots), bytes: bytes(present?.bytes) };
-  };
-  await change(log, prepare, context);
-  return OK;
-}
-
-export async function endLog(log: string, { empty, yes }: RetentionOptions, context: Context): Promise<number> {
-  const prepare = async (): Promise<RetentionCommand> => {
-    const loss = 'It will be deleted for good, and no log can have its name again.';
-    await confirmDeletion(context.io, yes, async () => `${await describeSlots(log, context)} ${loss}`);
-    return { end: log, ...(empty === true ? { empty } : {}) };
-  };
-  await change(log, prepare, context, true);
-  return OK;
-}
-
-export function showRetention(context: Context): Promise<number> {
-  return withClient(context, ['learner'], async (client) => {
-    for await (const { logs, more, ended } of pagesOfLimits(client)) {
-      for (const { log, ...kept } of logs) print(log, kept, context);
-      if (!more && ended > 0 && !context.json)
-        context.io.out(`${ended} ${ended === 1 ? 'log was' : 'logs were'} ended`);
-    }
+    const prepare = async (): Promise<RetentionCommand> => {
+      const loss = `The slots below ${below} will be deleted for good.`;
+      await confirmDeletion(context.io, yes, async () => `${await describeSlots(log, context)} ${loss}`);
+      return { trim: log, below };
+    };
+    const kept = await change(log, prepare, context);
+    if (kept.below > below)
+      context.io.err(`Nothing has changed: the log was trimmed below slot ${kept.below} already.`);
     return OK;
-  });
-}
+  },
+});
+
+const keep = clusterCommand({
+  name: 'keep',
+  summary: 'Keep only the latest entries of a log from now on.',
+  details: 'A limit that you do not give stays as it is; the value none removes a limit.',
+  examples: ['synodctl log keep orders --slots 1000000 --bytes 1GiB', 'synodctl log keep orders --slots none'],
+  takes: syntax()
+    .argument('<log>', 'the name of the log', readName)
+    .option(
+      '--slots <n>',
+      'keep the latest n slots (up to 255 more may remain), or none',
+      orNone(wholeNumber('--slots', 1)),
+    )
+    .option('--bytes <size>', 'keep about this many bytes on disk, such as 512MiB, or none', orNone(size('--bytes'))),
+  async run([log], { slots, bytes }, context) {
+    if ((slots ?? bytes) === undefined)
+      throw new UsageError('name a limit: --slots or --bytes. To keep everything, give --slots none --bytes none');
+
+    // The state machine replaces both limits, so the command repeats the one that is to stay.
+    const prepare = async (client: SynodClient): Promise<RetentionCommand> => {
+      const present = await findLimits(client, log);
+      return { keep: log, slots: applyLimit(slots, present?.slots), bytes: applyLimit(bytes, present?.bytes) };
+    };
+    await change(log, prepare, context);
+    return OK;
+  },
+});
+
+const end = clusterCommand({
+  name: 'end',
+  summary: 'Permanently delete a whole log.',
+  details: 'Its name can never be used again.',
+  examples: ['synodctl log end orders-2024'],
+  takes: syntax()
+    .argument('<log>', 'the name of the log', readName)
+    .option('--empty', 'end the log even if it has no values, or new acceptors cannot inherit it')
+    .option('--yes', 'do not ask for confirmation at a terminal'),
+  async run([log], { empty, yes }, context) {
+    const prepare = async (): Promise<RetentionCommand> => {
+      const loss = 'It will be deleted for good, and no log can have its name again.';
+      await confirmDeletion(context.io, yes, async () => `${await describeSlots(log, context)} ${loss}`);
+      return { end: log, ...(empty === true ? { empty } : {}) };
+    };
+    await change(log, prepare, context, true);
+    return OK;
+  },
+});
+
+const showLimits = clusterCommand({
+  name: 'kept',
+  summary: 'Show the retention limits of all logs.',
+  examples: ['synodctl log kept'],
+  takes: syntax(),
+  run(_args, _flags, context) {
+    return withClient(context, ['learner'], async (client) => {
+      for await (const { logs, more, ended } of pagesOfLimits(client)) {
+        for (const { log, ...kept } of logs) printLimits(log, kept, context);
+        if (!more && ended > 0) context.print([], () => `${ended} ${ended === 1 ? 'log was' : 'logs were'} ended`);
+      }
+      return OK;
+    });
+  },
+});
+
+export const retentionCommands = [trim, keep, end, showLimits];
 
 async function findLimits(client: SynodClient, log: string): Promise<Retention | undefined> {
   for await (const { logs } of pagesOfLimits(client)) {
@@ -116,7 +150,7 @@ async function change(
   if (result.refused !== undefined) throw new ClientError('FAILED_PRECONDITION', result.refused, 'none');
   if (result.ended === true && !isEnding)
     throw new ClientError('FAILED_PRECONDITION', `log "${log}" was ended, so nothing of it is kept`, 'none');
-  print(log, result, context);
+  printLimits(log, result, context);
   await untilInterrupted(warnOfStops(log, result, context), context.io.signal);
   return result;
 }
@@ -147,9 +181,9 @@ async function askAboutLog(log: string, context: Context): Promise<(LearnerLog &
   );
 }
 
-function print(log: string, kept: Retention, { io, json }: Context): void {
+function printLimits(log: string, kept: Retention, { print }: Context): void {
   const { below, slots = null, bytes = null, ended = false } = kept;
-  io.out(json ? JSON.stringify({ log, below, slots, bytes, ended }) : `${showName(log)}: ${keptText(kept)}`);
+  print({ log, below, slots, bytes, ended }, () => `${showName(log)}: ${keptText(kept)}`);
 }
 
 /** What is kept of a log, for people. */

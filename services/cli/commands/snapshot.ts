@@ -14,34 +14,47 @@ import { copy } from '../store/copy.ts';
 import type { Copied, CopyOptions } from '../store/copy.ts';
 import { misfitError, misfitLine, tooLarge } from '../store/fitting.ts';
 import { storeContextOf } from '../store/place.ts';
-import type { StoreContext, StoreOptions } from '../store/place.ts';
+import type { StoreContext } from '../store/place.ts';
 import { askPassword, givenPassword } from '../store/root-password.ts';
 import { isRestorable, resolveTarget, saveEtcdSnapshot, saveSnapshot, withSnapshot } from '../store/snapshot-file.ts';
-import type { CheckOptions } from '../store/snapshot-file.ts';
 import { mayHaveV2Keys, fetchOrigin, fetchPosition, fetchRecords } from '../store/source.ts';
 import { mirror } from '../mirror/mirror.ts';
 import type { Mirrored } from '../mirror/mirror.ts';
-import { parseSwitch } from '../mirror/switch.ts';
-import type { SwitchOptions } from '../mirror/switch.ts';
+import { parseSwitch, SWITCH_FLAGS } from '../mirror/switch.ts';
+
 import { bytesText, countText, showLine } from '../../../shared/ops/text.ts';
+import { Option } from '@commander-js/extra-typings';
+import { HASH_CHECK_FLAG, snapshotStatusCommand } from './snapshot-status.ts';
+import { command, storeCommand, group } from '../declare.ts';
+import { syntax, JSON_FLAG, CONNECTION_FLAGS } from '../flags.ts';
+import type { FlagsOf } from '../flags.ts';
+import { wholeNumber } from '../parse.ts';
 
-export interface ReplaceOptions {
-  readonly replace?: boolean;
-  readonly rootPasswordFile?: string;
-}
+const REPLACE_FLAGS = syntax()
+  .option('--replace', 'allow the store to have keys already; the copy replaces everything in it')
+  .option(
+    '--root-password-file <file>',
+    "a file with root's new password, needed if the source uses authentication and its passwords cannot be copied; - is standard input (default: ask)",
+  );
 
-export interface SaveOptions extends Pick<ReplaceOptions, 'rootPasswordFile'> {
-  readonly format?: string;
-}
+const SAVE_SYNTAX = syntax()
+  .argument('<file>')
+  .addOption(
+    new Option('--format <name>', 'etcd: write a file for etcdutl snapshot restore').choices(['synod', 'etcd']),
+  )
+  .option(
+    '--root-password-file <file>',
+    'with --format etcd: a file with the password that root gets; - is standard input (default: keep the password, or else ask)',
+  );
 
-export interface ImportOptions extends StoreOptions, ReplaceOptions, SwitchOptions {
-  readonly from?: string;
-  readonly to?: string;
-  readonly toUser?: string;
-  readonly fromTlsCa?: string;
-  readonly fromTlsCert?: string;
-  readonly fromTlsKey?: string;
-}
+const IMPORT_FLAGS = syntax(CONNECTION_FLAGS, syntax(REPLACE_FLAGS, SWITCH_FLAGS))
+  .option('--from <address>', 'HOST:PORT of the etcd; separate several with commas')
+  .option('--user <name:password>', 'log in to the etcd as this user; the password can also be in SYNOD_PASSWORD')
+  .option('--from-tls-ca <file>', 'connect to the etcd over TLS, and trust the CA certificates in this file')
+  .option('--from-tls-cert <file>', 'your client certificate for the etcd')
+  .option('--from-tls-key <file>', 'the private key of that certificate')
+  .option('--to <address>', 'HOST:PORT of the store (SYNOD_ENDPOINT; default: the local cluster)')
+  .option('--to-user <name:password>', 'log in to the store as this user');
 
 /** Of one request to the source: a large etcd takes its time to count. Milliseconds. */
 const SOURCE_MS = 60_000;
@@ -53,22 +66,32 @@ const V2_KEYS =
 const STILL_FULL =
   'the store still has the alarm NOSPACE, so it refuses puts. If all learners have room on their disks, end it: synodctl kv alarm --off';
 
-export async function saveStore(path: string, options: SaveOptions, context: StoreContext): Promise<number> {
-  if (options.format === 'etcd') return saveForEtcd(path, options, context);
-  if (options.rootPasswordFile !== undefined) throw new UsageError('--root-password-file needs --format etcd');
-  const { io, json, place } = context;
-  // The save renames a new file over the old one, and a name such as /dev/stdout then still leads to the old one.
-  const saved = await resolveTarget(path);
-  const bytes = await aloud(
-    io,
-    withStore(place, (client) => saveSnapshot(client, path, io.signal)),
-  );
-  io.out(json ? JSON.stringify({ file: path, bytes }) : `${path} holds a snapshot of the store: ${bytesText(bytes)}`);
-  if (!(await isRestorable(saved))) io.err(`${path} has a format that this synodctl cannot restore`);
-  return OK;
-}
+const save = storeCommand({
+  name: 'save',
+  summary: 'Save the keys, leases, users and roles of a store, as of one revision.',
+  examples: ['synodctl snapshot save store.snapshot', 'synodctl snapshot save etcd.snapshot --format etcd'],
+  takes: SAVE_SYNTAX,
+  async run([path], options, context) {
+    if (options.format === 'etcd') return saveForEtcd(path, options, context);
+    if (options.rootPasswordFile !== undefined) throw new UsageError('--root-password-file needs --format etcd');
+    const { io, print, place } = context;
+    // The save renames a new file over the old one, and a name such as /dev/stdout then still leads to the old one.
+    const saved = await resolveTarget(path);
+    const bytes = await aloud(
+      io,
+      withStore(place, (client) => saveSnapshot(client, path, io.signal)),
+    );
+    print({ file: path, bytes }, () => `${path} holds a snapshot of the store: ${bytesText(bytes)}`);
+    if (!(await isRestorable(saved))) io.err(`${path} has a format that this synodctl cannot restore`);
+    return OK;
+  },
+});
 
-async function saveForEtcd(path: string, options: SaveOptions, { io, json, place }: StoreContext): Promise<number> {
+async function saveForEtcd(
+  path: string,
+  options: FlagsOf<typeof SAVE_SYNTAX>,
+  { io, print, place }: StoreContext,
+): Promise<number> {
   const passwords = await copyOptionsOf(options, io, [place.user]);
   const { bytes, facts } = await aloud(
     io,
@@ -79,8 +102,7 @@ async function saveForEtcd(path: string, options: SaveOptions, { io, json, place
     lines.push(`etcd goes on at revision ${facts.revision}; login is ${facts.isOpen ? 'off' : 'on'}`);
     if (facts.users.length > 0) lines.push('not copied:', `- ${passwordsText(facts.users)}`);
   }
-  for (const line of json ? [JSON.stringify({ file: path, bytes, ...facts })] : lines.map((each) => showLine(each)))
-    io.out(line);
+  print({ file: path, bytes, ...facts }, () => lines.map(showLine));
   return OK;
 }
 
@@ -94,46 +116,86 @@ async function aloud<T>({ signal }: Io, work: Promise<T>): Promise<T> {
   }
 }
 
-export async function restoreStore(
-  path: string,
-  options: ReplaceOptions & CheckOptions,
-  context: StoreContext,
-): Promise<number> {
-  const how = await copyOptionsOf(options, context.io, [context.place.user]);
-  const copied = await withSnapshot(
-    path,
-    (records) => withStore(context.place, (client) => copy(records, client, how, context)),
-    options,
-  );
-  return report(copied, context);
-}
+const restore = storeCommand({
+  name: 'restore',
+  summary: 'Write a snapshot of Synod or etcd into an empty store, or with --replace into any store.',
+  examples: ['synodctl snapshot restore store.snapshot'],
+  takes: syntax(REPLACE_FLAGS, HASH_CHECK_FLAG).argument('<file>'),
+  async run([path], options, context) {
+    const how = await copyOptionsOf(options, context.io, [context.place.user]);
+    const copied = await withSnapshot(
+      path,
+      (records) => withStore(context.place, (client) => copy(records, client, how, context)),
+      options,
+    );
+    return report(copied, context);
+  },
+});
 
-export async function importStore(options: ImportOptions, io: Io): Promise<number> {
-  const source = sourceOf(options, io);
-  const switching = await parseSwitch(options);
-  const { to, toUser, ...rest } = options;
-  const target = await storeContextOf({ ...rest, ...(to === undefined ? {} : { endpoint: to }), user: toUser }, io);
-  const how = await copyOptionsOf(options, io, [source.user, target.place.user]);
-  const imported = withStore(source, (from) =>
-    withStore(target.place, async (client) => {
-      await requireOther(from, client);
-      if (await mayHaveV2Keys(from)) io.err(V2_KEYS);
-      for (let tries = 1; ; tries++)
-        try {
-          if (switching === undefined) return report(await copyFrom(from, client, how, target), target);
-          return report(await mirror(from, client, { ...how, ...switching }, target), target);
-        } catch (error) {
-          if (!hasReason(error, 'compacted') || tries === TRIES_MAX) throw error;
-          io.err('the source has compacted this revision meanwhile: beginning again with its newest one');
-        }
-    }),
-  );
-  return aloud(io, imported);
-}
+const salvage = command({
+  name: 'salvage',
+  summary: "Save the intact part of a damaged store, from a stopped learner's data directory.",
+  details: 'Exit code 1 also if the file was written, but lacks something.',
+  examples: ['synodctl snapshot salvage data/learner-1 salvaged.snapshot'],
+  takes: syntax(JSON_FLAG)
+    .argument('<dir>')
+    .argument('<file>')
+    .option(
+      '--store-number <n>',
+      "the N in the name of the store's log, synod.machine.store.N; 1 is the default store",
+      wholeNumber('--store-number', 1),
+      1,
+    ),
+  async run([directory, file], { storeNumber }, output) {
+    // Imported on demand, because LMDB is slow to load.
+    const { salvageStore } = await import('../restore/run-salvage.ts');
+    return salvageStore(directory, file, storeNumber, output);
+  },
+});
+
+export const snapshotCommands = group('snapshot', 'Save a store to a file, and restore it.', [
+  save,
+  restore,
+  snapshotStatusCommand,
+  salvage,
+]);
+
+export const importCommand = command({
+  name: 'import',
+  summary: 'Copy the keys, leases, users and roles of a running etcd into a store.',
+  examples: [
+    'synodctl import --from etcd-1:2379',
+    'synodctl import --from etcd-1:2379 --user root:secret --replace',
+    'synodctl import --from etcd-1:2379 --follow',
+  ],
+  takes: IMPORT_FLAGS,
+  async run(_args, options, { io }) {
+    const source = sourceOf(options, io);
+    const switching = await parseSwitch(options);
+    const { to, toUser, ...rest } = options;
+    const target = await storeContextOf({ ...rest, ...(to === undefined ? {} : { endpoint: to }), user: toUser }, io);
+    const how = await copyOptionsOf(options, io, [source.user, target.place.user]);
+    const imported = withStore(source, (from) =>
+      withStore(target.place, async (client) => {
+        await requireOther(from, client);
+        if (await mayHaveV2Keys(from)) io.err(V2_KEYS);
+        for (let tries = 1; ; tries++)
+          try {
+            if (switching === undefined) return report(await copyFrom(from, client, how, target), target);
+            return report(await mirror(from, client, { ...how, ...switching }, target), target);
+          } catch (error) {
+            if (!hasReason(error, 'compacted') || tries === TRIES_MAX) throw error;
+            io.err('the source has compacted this revision meanwhile: beginning again with its newest one');
+          }
+      }),
+    );
+    return aloud(io, imported);
+  },
+});
 
 async function copyFrom(from: StoreClient, to: StoreClient, how: CopyOptions, context: StoreContext): Promise<Copied> {
   const origin = await fetchOrigin(from);
-  if (!context.json) context.io.out(`copying ${countText(origin.keys, 'key')} as of revision ${origin.revision}`);
+  context.print([], () => `copying ${countText(origin.keys, 'key')} as of revision ${origin.revision}`);
   async function* records(): AsyncGenerator<Recorded, void, undefined> {
     let unread = 0;
     yield* fetchRecords(from, origin, (key) => {
@@ -146,7 +208,7 @@ async function copyFrom(from: StoreClient, to: StoreClient, how: CopyOptions, co
 }
 
 export async function copyOptionsOf(
-  { replace = false, rootPasswordFile }: ReplaceOptions,
+  { replace = false, rootPasswordFile }: { readonly replace?: boolean; readonly rootPasswordFile?: string },
   io: Io,
   logins: readonly StorePlace['user'][],
 ): Promise<CopyOptions> {
@@ -169,7 +231,7 @@ async function requireOther(from: StoreClient, to: StoreClient): Promise<void> {
     );
 }
 
-function sourceOf({ from, user, ...options }: ImportOptions, io: Io): StorePlace {
+function sourceOf({ from, user, ...options }: FlagsOf<typeof IMPORT_FLAGS>, io: Io): StorePlace {
   if (from === undefined) throw new UsageError('--from HOST:PORT is needed: where the etcd is that is copied');
   const { fromTlsCa: ca, fromTlsCert: cert, fromTlsKey: key } = options;
   const files = {
@@ -182,8 +244,8 @@ function sourceOf({ from, user, ...options }: ImportOptions, io: Io): StorePlace
   return { ...place, user: parseUser(user, '--user', io.env), timeoutMs: SOURCE_MS, mayBeEtcd: true };
 }
 
-export function report(copied: Copied | Mirrored, { io, json }: StoreContext): number {
-  for (const line of json ? [JSON.stringify(copied)] : linesOf(copied).map((each) => showLine(each))) io.out(line);
+export function report(copied: Copied | Mirrored, { print }: StoreContext): number {
+  print(copied, () => linesOf(copied).map(showLine));
   // Not the code of a refusal, which would tell a script that the store is as it was.
   return copied.refused.length === 0 ? OK : EXIT.unknown;
 }

@@ -9,12 +9,12 @@ import { Acceptors } from '../../../shared/ops/configuration/acceptors.ts';
 import { isUnderWay, progressOf } from '../../../shared/ops/configuration/progress.ts';
 import type { MemberProgress } from '../../../shared/ops/configuration/progress.ts';
 import { membersText } from '../../../shared/ops/configuration/words.ts';
-import { OK, parseNumber } from '../context.ts';
-import type { CommonOptions, Context } from '../context.ts';
+import { OK } from '../context.ts';
+import type { Context } from '../context.ts';
 import { EXIT } from '../exit.ts';
-import { Sheet } from '../sheet.ts';
-import type { Row } from '../sheet.ts';
-import { ageText, bytesText, countText, showLine } from '../../../shared/ops/text.ts';
+import { Sheet, MEMBER_TONES } from '../sheet.ts';
+import type { Row, State } from '../sheet.ts';
+import { ageText, bytesText, countText, showLine, readName } from '../../../shared/ops/text.ts';
 import { guessedAmong } from '../../../shared/ops/endpoints.ts';
 import { gather } from '../../../shared/ops/gather.ts';
 import type { Member, Said } from '../../../shared/ops/gather.ts';
@@ -33,14 +33,13 @@ import { whyNotReady } from '../../../shared/ops/diagnosis/members.ts';
 import { answering, isReady, isSame, statedProtocol, whoOf } from '../../../shared/ops/member.ts';
 import { logsSummary, noLogsText, printLogs, stoppedUnseen } from './log-rows.ts';
 import { prospectOfStandbys, STANDBY_WITHOUT_QUORUM, standbyAdvice, standbyNote } from './standbys.ts';
-
-export interface StatusOptions extends CommonOptions {
-  readonly log?: string;
-  readonly all?: boolean;
-  readonly limit?: string;
-}
+import { POLICIES } from '../../../shared/ops/diagnosis/findings.ts';
+import { clusterCommand } from '../declare.ts';
+import { syntax } from '../flags.ts';
+import { wholeNumber } from '../parse.ts';
 
 const FAULTS_ON = 'faults on';
+const STOPPED: State = { text: 'STOPPED', tone: 'bad' };
 
 interface MemberRow {
   readonly role: string;
@@ -64,114 +63,144 @@ interface MemberRow {
   readonly notes: readonly string[];
 }
 
-export async function status(options: StatusOptions, context: Context): Promise<number> {
-  const logsMax = options.limit === undefined ? 20 : parseNumber(options.limit, '--limit', 1);
-  const members = await gather(context, wantedOf(options, logsMax));
-  const later = laterOf(members);
-  const diagnosis = diagnose({ members, notFound: context.endpoints.notFound, logsMax });
-  const { canDecide, survives, backup = null } = diagnosis;
-  const { summary } = summaryOf(diagnosis);
-  const prospect = prospectOfStandbys(diagnosis);
-  const standbys = prospect === 'can join' && !context.json ? waitingStandbys(members) : [];
-  const configuration = later === undefined ? null : await configurationRow(later, members, context);
-  const rows = members.map((member) =>
-    inConfiguration(
-      memberRow(member, diagnosis, options.all ?? false),
-      member,
-      configuration,
-      standbys.includes(member),
-    ),
-  );
-  const logs = logRows(members).slice(0, logsMax);
-  const stores = storeRowsOf(members);
-  const nobody = members.every(({ said }) => typeof said === 'string');
-  const findings = diagnosis.findings.map(({ reason, severity, member }) => ({ code: reason.code, severity, member }));
-  const verdict = diagnosis.verdict.reason.code;
-  if (context.json)
-    context.io.out(
-      JSON.stringify({
-        canDecide,
-        survives,
-        zones: diagnosis.zones,
-        downZones: diagnosis.downZones,
-        summary,
-        verdict,
-        findings,
+export const statusCommand = clusterCommand({
+  name: 'status',
+  summary: 'Show whether clients can read and write (exit code 1 if not), and the state of all members and logs.',
+  examples: ['synodctl status', 'synodctl status --log orders --json'],
+  takes: syntax()
+    .option('-l, --log <name>', 'show only this log', readName)
+    .option('--all', "include Synod's internal logs")
+    .option('--limit <n>', 'maximum number of logs', wholeNumber('--limit', 1), 20),
+  async run(_args, options, context) {
+    const logsMax = options.limit;
+    const members = await gather(context, wantedOf(options, logsMax));
+    const later = laterOf(members);
+    const diagnosis = diagnose({ members, notFound: context.endpoints.notFound, logsMax });
+    const { canDecide, survives, backup = null } = diagnosis;
+    const { summary } = summaryOf(diagnosis);
+    const prospect = prospectOfStandbys(diagnosis);
+    const standbys = prospect === 'can join' && !context.json ? waitingStandbys(members) : [];
+    const configuration = later === undefined ? null : await configurationRow(later, members, context);
+    const rows = members.map((member) =>
+      inConfiguration(
+        memberRow(member, diagnosis, options.all ?? false),
+        member,
         configuration,
-        backup,
-        members: rows,
-        stores,
-        logs,
-      }),
+        standbys.includes(member),
+      ),
     );
-  else if (!nobody) {
-    const sheet = new Sheet(context.io);
-    sheet.say(summary);
-    sheet.say('');
-    const head = ['role', 'address', 'state', 'up', 'logs', 'leads', 'on disk'];
-    sheet.table(head, rows.map(shownMember), { long: 'address', state: 'state' });
-    for (const line of [
-      ...versionLines(rows),
-      ...quorumLines(rows),
-      ...survivalLines(survives),
-      ...zoneLines(diagnosis),
-      ...configurationLines(configuration),
-      ...backupLines(diagnosis),
-      ...faultLines(rows),
-    ])
-      sheet.say(line);
-    if (prospect === 'no quorum' && waitingStandbys(members).length > 0) sheet.say(STANDBY_WITHOUT_QUORUM);
-    for (const { advice, command } of standbys.map((standby) => standbyAdvice(standby, options, context))) {
-      sheet.say('');
-      sheet.say(advice);
-      // On one line, to be copied.
-      context.io.out(showLine(`  ${command}`));
-    }
-    if (options.log === undefined) printStores(sheet, stores, logsMax);
-    sheet.say('');
-    if (logs.length === 0) sheet.say(noLogs(options.log, members, canDecide));
-    else printLogs(sheet, logs);
-    const known = Math.max(...rows.map(({ logs }) => logs ?? 0));
-    if (options.log === undefined && logs.length === logsMax && known > logsMax)
-      context.io.out(`… of ${known} logs; see --limit, --log, --all or synodctl logs`);
-    else if (options.log === undefined && options.all !== true && known > logs.length)
-      context.io.out(`and ${known - logs.length} of Synod's own logs (--all)`);
-  }
-  if (nobody) return nobodyAnswers(context, members);
-  return canDecide === false ? EXIT.refused : OK;
-}
+    const logs = logRows(members).slice(0, logsMax);
+    const stores = storeRowsOf(members);
+    const nobody = members.every(({ said }) => typeof said === 'string');
+    const findings = diagnosis.findings.map(({ reason, severity, member }) => ({
+      code: reason.code,
+      severity,
+      member,
+    }));
+    const verdict = diagnosis.verdict.reason.code;
+    const { zones, downZones } = diagnosis;
+    const report = {
+      canDecide,
+      survives,
+      zones,
+      downZones,
+      summary,
+      verdict,
+      findings,
+      configuration,
+      backup,
+      members: rows,
+      stores,
+      logs,
+    };
+    context.print(report, () => {
+      if (nobody) return [];
+      const sheet = new Sheet(context.io);
+      sheet.paragraph(summary, summaryState(diagnosis));
+      sheet.paragraph('');
+      const head = ['role', 'address', 'state', 'up', 'logs', 'leads', 'on disk'];
+      sheet.table(head, rows.map(shownMember), { long: 'address' });
+      for (const line of [
+        ...versionLines(rows),
+        ...quorumLines(rows),
+        ...survivalLines(survives),
+        ...zoneLines(diagnosis),
+        ...configurationLines(configuration),
+        ...backupLines(diagnosis),
+        ...faultLines(rows),
+      ])
+        sheet.paragraph(line);
+      if (prospect === 'no quorum' && waitingStandbys(members).length > 0) sheet.paragraph(STANDBY_WITHOUT_QUORUM);
+      for (const { advice, command } of standbys.map((standby) => standbyAdvice(standby, options, context))) {
+        sheet.paragraph('');
+        sheet.paragraph(advice);
+        // On one line, to be copied.
+        sheet.lines.push(showLine(`  ${command}`));
+      }
+      if (options.log === undefined) printStores(sheet, stores, logsMax);
+      sheet.paragraph('');
+      if (logs.length === 0) sheet.paragraph(noLogs(options.log, members, canDecide));
+      else printLogs(sheet, logs);
+      const known = Math.max(...rows.map(({ logs }) => logs ?? 0));
+      if (options.log === undefined && logs.length === logsMax && known > logsMax)
+        sheet.lines.push(`… of ${known} logs; see --limit, --log, --all or synodctl logs`);
+      else if (options.log === undefined && options.all !== true && known > logs.length)
+        sheet.lines.push(`and ${known - logs.length} of Synod's own logs (--all)`);
+      return sheet.lines;
+    });
+    if (nobody) return nobodyAnswers(context, members);
+    return canDecide === false ? EXIT.refused : OK;
+  },
+});
 
-export async function logs(options: StatusOptions, context: Context): Promise<number> {
-  const logsMax = options.limit === undefined ? 1_000 : parseNumber(options.limit, '--limit', 1);
-  const members = await gather(context, wantedOf(options, logsMax));
-  if (members.every(({ said }) => typeof said === 'string')) return nobodyAnswers(context, members);
-  const rows = logRows(members).slice(0, logsMax);
-  const isCut = rows.length === logsMax;
-  const unseen = stoppedUnseen(rows, members);
-  const diagnosis = diagnose({ members, notFound: context.endpoints.notFound, logsMax: 0 });
-  const { canDecide } = diagnosis;
-  const { code } = diagnosis.verdict.reason;
-  const isUnhealthy = canDecide === false || code === 'clusters-differ' || code === 'quorums-differ';
-  if (context.json) for (const row of rows) context.io.out(JSON.stringify(row));
-  else {
-    const sheet = new Sheet(context.io);
-    // Logs still show their leaders while nothing can be chosen.
-    if (isUnhealthy) sheet.say(summaryOf(diagnosis).summary);
-    if (unseen !== undefined) sheet.say(unseen);
-    else if (rows.length === 0) sheet.say(noLogs(undefined, members, canDecide));
-    if (rows.length > 0) {
-      sheet.say(logsSummary(rows, isCut || unseen !== undefined, hasAnswered('learner', members)));
-      sheet.say('');
-      printLogs(sheet, rows);
-    }
-  }
-  if (unseen !== undefined && context.json) context.io.err(unseen);
-  if (isCut) context.io.err(`… the first ${logsMax}; more with --limit N`);
-  for (const { place, id, said, standby } of members)
-    if (typeof said === 'string' && standby === undefined)
-      context.io.err(showLine(`without ${place.role} ${id}: ${said}`));
-  // A script must not take an outage for an empty cluster.
-  return rows.length === 0 && isUnhealthy ? EXIT.refused : OK;
+export const logsCommand = clusterCommand({
+  name: 'logs',
+  summary: 'List all logs with their leaders, ballots and watermarks.',
+  examples: ['synodctl logs --all --json'],
+  takes: syntax()
+    .option('--all', "include Synod's internal logs")
+    .option('--limit <n>', 'maximum number of logs', wholeNumber('--limit', 1), 1_000),
+  async run(_args, options, context) {
+    const logsMax = options.limit;
+    const members = await gather(context, wantedOf(options, logsMax));
+    if (members.every(({ said }) => typeof said === 'string')) return nobodyAnswers(context, members);
+    const rows = logRows(members).slice(0, logsMax);
+    const isCut = rows.length === logsMax;
+    const unseen = stoppedUnseen(rows, members);
+    const diagnosis = diagnose({ members, notFound: context.endpoints.notFound, logsMax: 0 });
+    const { canDecide } = diagnosis;
+    const { code } = diagnosis.verdict.reason;
+    const isUnhealthy = canDecide === false || code === 'clusters-differ' || code === 'quorums-differ';
+    context.print(rows, () => {
+      const sheet = new Sheet(context.io);
+      // Logs still show their leaders while nothing can be chosen.
+      if (isUnhealthy) sheet.paragraph(summaryOf(diagnosis).summary, summaryState(diagnosis));
+      if (unseen !== undefined) sheet.paragraph(unseen, STOPPED);
+      else if (rows.length === 0) sheet.paragraph(noLogs(undefined, members, canDecide));
+      if (rows.length > 0) {
+        const summary = logsSummary(rows, isCut || unseen !== undefined, hasAnswered('learner', members));
+        sheet.paragraph(summary, rows.some(({ isStopped }) => isStopped) ? STOPPED : undefined);
+        sheet.paragraph('');
+        printLogs(sheet, rows);
+      }
+      return sheet.lines;
+    });
+    if (unseen !== undefined && context.json) context.io.err(unseen);
+    if (isCut) context.io.err(`… the first ${logsMax}; more with --limit N`);
+    for (const { place, id, said, standby } of members)
+      if (typeof said === 'string' && standby === undefined)
+        context.io.err(showLine(`without ${place.role} ${id}: ${said}`));
+    // A script must not take an outage for an empty cluster.
+    return rows.length === 0 && isUnhealthy ? EXIT.refused : OK;
+  },
+});
+
+/** The word that begins the summary. `OK` is doubtful if the summary goes on to list problems. */
+function summaryState(diagnosis: Diagnosis): State {
+  const { code: text } = summaryOf(diagnosis);
+  if (text !== 'OK') return { text, tone: text === 'NOT READY' || text === 'UNKNOWN' ? 'doubtful' : 'bad' };
+  const hasProblems = diagnosis.findings.some(({ reason }) => POLICIES[reason.code].isInSummary);
+  return { text, tone: hasProblems ? 'doubtful' : 'good' };
 }
 
 function noLogs(wanted: string | undefined, members: readonly Member[], canDecide: boolean | null): string {
@@ -202,7 +231,10 @@ export function requireSomebody({ endpoints }: Context): void {
   for (const role of endpoints.roles) endpoints.reachable(role);
 }
 
-function wantedOf(options: StatusOptions, logsMax: number): { all: boolean; logsMax: number; log?: string } {
+function wantedOf(
+  options: { readonly all?: boolean; readonly log?: string },
+  logsMax: number,
+): { all: boolean; logsMax: number; log?: string } {
   return { all: options.all ?? false, logsMax, ...(options.log === undefined ? {} : { log: options.log }) };
 }
 
@@ -362,13 +394,13 @@ function quorumLines(rows: readonly MemberRow[]): string[] {
 function printStores(sheet: Sheet, stores: readonly StoreRow[], most: number): void {
   if (stores.length === 0) return;
   const shown = troubledFirst(stores).slice(0, most);
-  sheet.say('');
+  sheet.paragraph('');
   sheet.table(
     STORE_COLUMNS,
     shown.map((row) => ({ cells: storeCells(row) })),
     { long: 'store' },
   );
-  if (stores.length > most) sheet.say(`… of ${stores.length} stores; see --limit or synodctl store list`);
+  if (stores.length > most) sheet.paragraph(`… of ${stores.length} stores; see --limit or synodctl store list`);
 }
 
 /** `survives  the loss of any 2 machines` */
@@ -444,7 +476,7 @@ function shownMember(row: MemberRow): Row {
     cells: [
       `${role} ${id}`,
       row.address,
-      row.state,
+      { text: row.state, tone: MEMBER_TONES[row.state] },
       uptimeMs === null ? '–' : ageText(uptimeMs),
       String(logs ?? '–'),
       String(leads ?? '–'),

@@ -16,43 +16,46 @@ import { bytesText, showLine } from '../../../shared/ops/text.ts';
 import { OK, withClient } from '../context.ts';
 import type { Context } from '../context.ts';
 import { place, requireAsSafe, requireGroup } from '../store/groups.ts';
+import { clusterCommand } from '../declare.ts';
+import { syntax } from '../flags.ts';
 
-export interface MoveOptions {
-  readonly finish?: boolean;
-  readonly force?: boolean;
-}
-
-export async function moveStore(
-  name: string,
-  to: string,
-  { finish = false, force = false }: MoveOptions,
-  context: Context,
-): Promise<number> {
-  const { stores, cluster } = await withClient(context, ['learner'], (client) => listedBy(client));
-  const store = [DEFAULT_STORE, ...stores].find((each) => each.name === name);
-  if (store === undefined) throw new SynodError('NOT_FOUND', `there is no store ${JSON.stringify(name)}`);
-  const seen = await requireGroup(to, context);
-  const [from = to, before] = groupsOf(seen.members, storeLog(store.number));
-  if (!force) requireAsSafe(seen, from, to);
-  const list = await place(store, from === to ? [to] : [from, to], context);
-  // A move is called off when its new group has failed, so that must not wait for anybody.
-  const isCalledOff = from === to && before !== undefined;
-  const urls = isCalledOff ? [] : await waitUntilServed(store, cluster, { from, to, list }, context);
-  if (from !== to && finish) await place(store, [to], context);
-  const isDone = from === to || finish;
-  const { out } = context.io;
-  if (context.json)
-    out(
-      JSON.stringify({ name, group: isDone ? to : from, movingTo: isDone ? null : to, ...(!isCalledOff && { urls }) }),
+export const moveStoreCommand = clusterCommand({
+  name: 'move',
+  summary: 'Copy a store to another group of learners while it keeps serving.',
+  details: 'To cancel a move, name the group that the store is in.',
+  examples: ['synodctl store move orders large', 'synodctl store move orders large --finish'],
+  takes: syntax()
+    .argument('<name>')
+    .argument('<group>')
+    .option('--finish', 'complete the move: the old group stops serving the store, and deletes its data')
+    .option('--force', 'move even to a group in which the store survives fewer failures'),
+  async run([name, to], { finish = false, force = false }, context) {
+    const { stores, cluster } = await withClient(context, ['learner'], (client) => listedBy(client));
+    const store = [DEFAULT_STORE, ...stores].find((each) => each.name === name);
+    if (store === undefined) throw new SynodError('NOT_FOUND', `there is no store ${JSON.stringify(name)}`);
+    const seen = await requireGroup(to, context);
+    const [from = to, before] = groupsOf(seen.members, storeLog(store.number));
+    if (!force) requireAsSafe(seen, from, to);
+    const list = await place(store, from === to ? [to] : [from, to], context);
+    // A move is called off when its new group has failed, so that must not wait for anybody.
+    const isCalledOff = from === to && before !== undefined;
+    const urls = isCalledOff ? [] : await waitUntilServed(store, cluster, { from, to, list }, context);
+    if (from !== to && finish) await place(store, [to], context);
+    const isDone = from === to || finish;
+    context.print(
+      { name, group: isDone ? to : from, movingTo: isDone ? null : to, ...(!isCalledOff && { urls }) },
+      () => {
+        if (isCalledOff) return `store ${name} stays in group ${to}; its move to group ${before} is called off`;
+        if (isDone) return `store ${name} is in group ${to}: ${urls.join(',')}`;
+        return [
+          `store ${name} is also served by group ${to}: ${urls.join(',')}`,
+          `Send its clients there. It stays in group ${from} until you run synodctl store move ${name} ${to} --finish`,
+        ];
+      },
     );
-  else if (isCalledOff) out(`store ${name} stays in group ${to}; its move to group ${before} is called off`);
-  else if (isDone) out(`store ${name} is in group ${to}: ${urls.join(',')}`);
-  else {
-    out(`store ${name} is also served by group ${to}: ${urls.join(',')}`);
-    out(`Send its clients there. It stays in group ${from} until you run synodctl store move ${name} ${to} --finish`);
-  }
-  return OK;
-}
+    return OK;
+  },
+});
 
 /** Resolves with the addresses once all learners of the new group serve the store. A learner opens the port only when it has caught up. */
 async function waitUntilServed(

@@ -5,7 +5,7 @@ import { DEFAULT_STORE, isPrivate, KEEP_MS_MAX, PORT_STEP } from '../../../share
 import type { StoreEntry, StoreLimits, StoresCommand, StoresResult } from '../../../shared/machine/stores.ts';
 import { durationText, sizeText } from '../../../shared/process/config/units.ts';
 import { storeLog } from '../../../shared/kv/log.ts';
-import { limitAfter, OK, parseDuration, parseNumber, parseSize, withClient } from '../context.ts';
+import { OK, withClient } from '../context.ts';
 import { askLearners, listedBy, placesOf } from '../../../shared/ops/store/served.ts';
 import type { Learner } from '../../../shared/ops/store/served.ts';
 import type { Context } from '../context.ts';
@@ -19,58 +19,109 @@ import { bytesText, countText } from '../../../shared/ops/text.ts';
 import { UsageError } from '../../../shared/ops/usage.ts';
 import { confirmDeletion } from '../io.ts';
 import { executeAsSeen } from './machine.ts';
+import { moveStoreCommand } from './store-move.ts';
+import { clusterCommand, group } from '../declare.ts';
+import { syntax } from '../flags.ts';
+import type { FlagsOf } from '../flags.ts';
+import { wholeNumber, duration, orNone, applyLimit, size } from '../parse.ts';
 
-export interface StoreOptions {
-  readonly quota?: string;
-  readonly keepTime?: string;
-  readonly keepRevisions?: string;
-  readonly rate?: string;
-  readonly group?: string;
-  readonly owner?: string;
-  readonly ca?: string;
-  readonly portOffset?: string;
-  readonly yes?: boolean;
-}
+const LIMIT_FLAGS = syntax()
+  .option(
+    '--quota <size>',
+    'maximum size of the keys and values; above it, the store refuses to grow',
+    orNone(size('--quota', 1024 * 1024)),
+  )
+  .option(
+    '--keep-time <time>',
+    'how long earlier revisions stay readable, such as 1h',
+    orNone(duration('--keep-time', 1_000, KEEP_MS_MAX)),
+  )
+  .option(
+    '--keep-revisions <n>',
+    'how many of the latest revisions stay readable',
+    orNone(wholeNumber('--keep-revisions', 1)),
+  )
+  .option(
+    '--rate <n>',
+    'maximum writes per second at each learner; further writes fail with "too many requests"',
+    orNone(wholeNumber('--rate', 1)),
+  )
+  .option(
+    '--ca <file>',
+    "the store's own CA certificates: only clients that they have signed, and operators, can connect",
+  );
 
 const MACHINE = 'stores';
 
-export async function createStore(name: string, options: StoreOptions, context: Context): Promise<number> {
-  const { portOffset, group = DEFAULT_GROUP, owner } = options;
-  const port = portOffset === undefined ? {} : { port: parseNumber(portOffset, '--port-offset', PORT_STEP) };
-  const limits = parseLimits(options)({});
-  const privacy = { owner, ca: readAuthorities(options.ca) };
-  if (isPrivate(privacy)) await requireTls(context);
-  if (options.group !== undefined) await requireGroup(group, context);
-  return change('create', () => ({ create: name, ...port, ...limits, ...privacy }), context, group);
-}
+const create = clusterCommand({
+  name: 'create',
+  summary: 'Create an empty store, and print where its clients connect.',
+  examples: [
+    'synodctl store create orders',
+    'synodctl store create tests --quota 64MiB --keep-revisions 1000',
+    'synodctl store create shop --group large --owner ann',
+  ],
+  takes: syntax(LIMIT_FLAGS)
+    .argument('<name>')
+    .option('--group <name>', 'the group of learners that holds the store (default: default)')
+    .option('--owner <name>', 'turn authentication on, and make the holder of the certificate with this name root')
+    .option(
+      '--port-offset <n>',
+      "reuse the port of a deleted store, n above the default store's port (default: a port that was never used)",
+      wholeNumber('--port-offset', PORT_STEP),
+    ),
+  async run([name], options, context) {
+    const { portOffset, group = DEFAULT_GROUP, owner } = options;
+    const port = portOffset === undefined ? {} : { port: portOffset };
+    const limits = applyLimits(options, {});
+    const privacy = { owner, ca: readAuthorities(options.ca) };
+    if (isPrivate(privacy)) await requireTls(context);
+    if (options.group !== undefined) await requireGroup(group, context);
+    return change('create', () => ({ create: name, ...port, ...limits, ...privacy }), context, group);
+  },
+});
 
-export function setStore(name: string, options: StoreOptions, context: Context): Promise<number> {
-  if ((options.quota ?? options.keepTime ?? options.keepRevisions ?? options.rate ?? options.ca) === undefined)
-    throw new UsageError('name a limit: --quota, --keep-time, --keep-revisions or --rate. The value none lifts it');
-  const ca = readAuthorities(options.ca);
-  const applyTo = parseLimits(options);
-  // The state machine replaces all limits, so the command repeats those that are to stay.
-  const prepare = async (client: SynodClient): Promise<StoresCommand> => {
-    const { stores } = await listedBy(client);
-    const store = stores.find((each) => each.name === name);
-    // The clients that are connected now would stay, and a tenant would get the metrics of the learners.
-    if (ca !== undefined && store !== undefined && store.ca === undefined)
-      throw new UsageError(`store ${name} has no authority of its own to replace: only store create gives it one`);
-    return { set: name, ...applyTo(store ?? {}), ca };
-  };
-  return change('set', prepare, context);
-}
+const set = clusterCommand({
+  name: 'set',
+  summary: 'Change the limits of a store.',
+  details:
+    "A limit that you do not give stays as it is; the value none removes a limit, so that the learners' setting applies.",
+  examples: ['synodctl store set orders --quota 4GiB', 'synodctl store set orders --keep-revisions none'],
+  takes: syntax(LIMIT_FLAGS).argument('<name>'),
+  run([name], options, context) {
+    if ((options.quota ?? options.keepTime ?? options.keepRevisions ?? options.rate ?? options.ca) === undefined)
+      throw new UsageError('name a limit: --quota, --keep-time, --keep-revisions or --rate. The value none lifts it');
+    const ca = readAuthorities(options.ca);
 
-export function deleteStore(name: string, { yes }: StoreOptions, context: Context): Promise<number> {
-  const prepare = async (client: SynodClient): Promise<StoresCommand> => {
-    const { stores, cluster } = await listedBy(client);
-    const store = stores.find((each) => each.name === name);
-    // The state machine refuses any other name, and says why.
-    if (store !== undefined) await confirmDeletion(context.io, yes, () => describeLoss(store, cluster, context));
-    return { delete: name };
-  };
-  return change('delete', prepare, context);
-}
+    // The state machine replaces all limits, so the command repeats those that are to stay.
+    const prepare = async (client: SynodClient): Promise<StoresCommand> => {
+      const { stores } = await listedBy(client);
+      const store = stores.find((each) => each.name === name);
+      // The clients that are connected now would stay, and a tenant would get the metrics of the learners.
+      if (ca !== undefined && store !== undefined && store.ca === undefined)
+        throw new UsageError(`store ${name} has no authority of its own to replace: only store create gives it one`);
+      return { set: name, ...applyLimits(options, store ?? {}), ca };
+    };
+    return change('set', prepare, context);
+  },
+});
+
+const remove = clusterCommand({
+  name: 'delete',
+  summary: 'Permanently delete a store with all its keys.',
+  examples: ['synodctl store delete tests'],
+  takes: syntax().argument('<name>').option('--yes', 'do not ask for confirmation at a terminal'),
+  run([name], { yes }, context) {
+    const prepare = async (client: SynodClient): Promise<StoresCommand> => {
+      const { stores, cluster } = await listedBy(client);
+      const store = stores.find((each) => each.name === name);
+      // The state machine refuses any other name, and says why.
+      if (store !== undefined) await confirmDeletion(context.io, yes, () => describeLoss(store, cluster, context));
+      return { delete: name };
+    };
+    return change('delete', prepare, context);
+  },
+});
 
 function readAuthorities(file: string | undefined): string | undefined {
   const certificates = file === undefined ? undefined : certificatesIn(file);
@@ -100,28 +151,41 @@ async function describeLoss({ name, number }: StoreEntry, cluster: string, conte
   return `${size}. All its keys, leases and users will be deleted for good.`;
 }
 
-export async function listStores(context: Context): Promise<number> {
-  const { stores, cluster } = await withClient(context, ['learner'], (client) => listedBy(client));
-  const learners = await askLearners(context, cluster, context.io.signal);
-  context.io.signal.throwIfAborted();
-  const all = [DEFAULT_STORE, ...stores];
-  const rows = storeRows(learners.filter(({ isOther }) => isOther !== true)).filter((row) =>
-    all.some(({ number }) => number === row.number),
-  );
-  const lines = context.json
-    ? all.map((store) =>
-        JSON.stringify({ ...plain(store, learners), ...figuresOf(rows.find(({ number }) => number === store.number)) }),
-      )
-    : [
+const list = clusterCommand({
+  name: 'list',
+  summary: 'List the stores, with their addresses, groups, sizes and request rates.',
+  examples: ['synodctl store list'],
+  takes: syntax(),
+  async run(_args, _flags, context) {
+    const { stores, cluster } = await withClient(context, ['learner'], (client) => listedBy(client));
+    const learners = await askLearners(context, cluster, context.io.signal);
+    context.io.signal.throwIfAborted();
+    const all = [DEFAULT_STORE, ...stores];
+    const rows = storeRows(learners.filter(({ isOther }) => isOther !== true)).filter((row) =>
+      all.some(({ number }) => number === row.number),
+    );
+    context.print(
+      all.map((store) => ({
+        ...plain(store, learners),
+        ...figuresOf(rows.find(({ number }) => number === store.number)),
+      })),
+      () => [
         ...table(
           ['store', 'clients connect to', 'limits', 'log'],
           all.map((store) => cells(store, learners)),
         ),
         ...(rows.length === 0 ? [] : ['', ...table(STORE_COLUMNS, rows.map(storeCells))]),
-      ];
-  for (const line of lines) context.io.out(line);
-  return OK;
-}
+      ],
+    );
+    return OK;
+  },
+});
+
+export const storeCommands = group(
+  'store',
+  'Manage the stores for etcd clients; each has its own keys, users, leader and port.',
+  [create, set, moveStoreCommand, list, remove],
+);
 
 async function change(
   kind: 'create' | 'set' | 'delete',
@@ -146,14 +210,13 @@ async function change(
     : [];
   // After Ctrl-C the outcome is known, but not all learners have said where they serve the store.
   const isCutShort = context.io.signal.aborted;
-  if (context.json) context.io.out(JSON.stringify(plain(store, isCutShort ? undefined : learners)));
-  else if (kind === 'delete')
-    context.io.out(
-      `store ${store.name} is deleted; learners remove its keys when they end its log. Its port is used again only by store create --port-offset ${store.port}`,
-    );
-  else if (kind === 'set') context.io.out(`limits of store ${store.name}: ${limitsText(store)}`);
-  else if (isCutShort) context.io.out(`store ${store.name} is created; synodctl store list shows its addresses`);
-  else context.io.out(`store ${store.name}: ${placeText(store, learners)}`);
+  context.print(plain(store, isCutShort ? undefined : learners), () => {
+    if (kind === 'delete')
+      return `store ${store.name} is deleted; learners remove its keys when they end its log. Its port is used again only by store create --port-offset ${store.port}`;
+    if (kind === 'set') return `limits of store ${store.name}: ${limitsText(store)}`;
+    if (isCutShort) return `store ${store.name} is created; synodctl store list shows its addresses`;
+    return `store ${store.name}: ${placeText(store, learners)}`;
+  });
   return OK;
 }
 
@@ -218,16 +281,11 @@ function limitsText({ quota, keepMs, keepRevisions, rate, owner, ca }: StoreEntr
   return [limits.join(', ') || 'as set at the learners', ...privacy].join('; ');
 }
 
-/** Returns a function that applies the flags to a store's present limits. Throws UsageError. */
-function parseLimits(options: StoreOptions): (present: StoreLimits) => StoreLimits {
-  const quota = limitAfter(options.quota, (given) => parseSize(given, '--quota', 1024 * 1024));
-  const time = limitAfter(options.keepTime, (given) => parseDuration(given, '--keep-time', 1_000, KEEP_MS_MAX));
-  const revisions = limitAfter(options.keepRevisions, (given) => parseNumber(given, '--keep-revisions', 1));
-  const rate = limitAfter(options.rate, (given) => parseNumber(given, '--rate', 1));
-  return (present) => ({
-    rate: rate(present.rate),
-    quota: quota(present.quota),
-    keepMs: time(present.keepMs),
-    keepRevisions: revisions(present.keepRevisions),
-  });
+function applyLimits(flags: FlagsOf<typeof LIMIT_FLAGS>, present: StoreLimits): StoreLimits {
+  return {
+    rate: applyLimit(flags.rate, present.rate),
+    quota: applyLimit(flags.quota, present.quota),
+    keepMs: applyLimit(flags.keepTime, present.keepMs),
+    keepRevisions: applyLimit(flags.keepRevisions, present.keepRevisions),
+  };
 }

@@ -1,5 +1,5 @@
 /** The lines of `synodctl top`: everything in 80 columns, and in as many lines as there are. */
-import { painted } from '../sheet.ts';
+import { MEMBER_TONES, paint } from '../sheet.ts';
 import { bytesText, columnsOf, cutTo, showLine, showName, timeText } from '../../../shared/ops/text.ts';
 import { STORE_COLUMNS, storeCells } from '../../../shared/ops/store/rows.ts';
 import { leaderText, noLogsText } from './log-rows.ts';
@@ -15,8 +15,11 @@ const LEARNERS: Widths = [-8, -9, 9, 8, 13, 7, 10];
 const STORES: Widths = [-14, -12, 8, 15, 8, 7, -10];
 const LOGS: Widths = [-26, -10, -15, 9, 9];
 
-/** After the id of a member. */
-const STATE = /(?<=^\d+ +)(?:ready|not ready|down)/;
+/** The column at which the state of a member begins, after its id. */
+const STATE_COLUMN = 9;
+
+/** A line of the screen. The line of a member carries its state, which gets a colour after the line is cut to the width. */
+type Line = string | { readonly text: string; readonly state: Row['state'] };
 
 /** The size of a screen, and whether it is drawn again and again. */
 export interface Size {
@@ -33,8 +36,13 @@ export function screenOf(view: View, at: number, { columns, rows, live, color }:
   lines.push(...storeLines(view, Math.floor((rows - lines.length) / 2)));
   const left = Math.max(2, rows - lines.length);
   if (view.logs.length > 0 || isAnybodyUp(view)) lines.push(...logLines(view, left));
-  const shown = lines.slice(0, rows).map((line) => cutTo(showLine(line), columns));
-  return color === true ? shown.map((line) => line.replace(STATE, painted)) : shown;
+  return lines.slice(0, rows).map((line) => {
+    const text = cutTo(showLine(typeof line === 'string' ? line : line.text), columns);
+    if (typeof line === 'string' || color !== true) return text;
+    const end = STATE_COLUMN + line.state.length;
+    const state = paint({ text: text.slice(STATE_COLUMN, end), tone: MEMBER_TONES[line.state] });
+    return text.slice(0, STATE_COLUMN) + state + text.slice(end);
+  });
 }
 
 function headLines({ overMs, proposers, deciding }: View, at: number, columns: number, live: boolean): string[] {
@@ -51,7 +59,7 @@ function headLines({ overMs, proposers, deciding }: View, at: number, columns: n
   ];
 }
 
-function memberLines({ proposers, acceptors, learners }: View): string[] {
+function memberLines({ proposers, acceptors, learners }: View): Line[] {
   return [
     line(PROPOSERS, ['', '', '', '', '', '', 'promise ms', 'accept ms']),
     line(PROPOSERS, ['proposer', 'state', 'leads', 'in flight', 'queued', 'chosen/s', 'p50/p99', 'p50/p99']),
@@ -89,9 +97,10 @@ function learnerLine({ id, state, now, perSecond, ms }: Row): string {
 }
 
 /** Why a member is not ready comes in its place where it is down, and under it where it still has something to show. */
-function withWhy({ id, state, why }: Row, shown: string): string[] {
-  if (state === 'ready') return [shown];
-  return hasAnswered({ state }) ? [shown, `         ${why}`] : [`${String(id).padEnd(8)} ${state.padEnd(9)} ${why}`];
+function withWhy({ id, state, why }: Row, text: string): Line[] {
+  if (state === 'ready') return [{ text, state }];
+  if (hasAnswered({ state })) return [{ text, state }, `         ${why}`];
+  return [{ text: `${String(id).padEnd(8)} ${state.padEnd(9)} ${why}`, state }];
 }
 
 function hasAnswered({ state }: Pick<Row, 'state'>): boolean {

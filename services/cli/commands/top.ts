@@ -1,8 +1,8 @@
 /** `synodctl top`: the whole cluster at work, drawn again every second. */
 import { sleep } from '../../../shared/base/retry.ts';
 import { realClock } from '../../../shared/process/clock.ts';
-import { OK, contextOf, parseDuration } from '../context.ts';
-import type { CommonOptions, Context } from '../context.ts';
+import { OK, contextOf } from '../context.ts';
+import type { Context } from '../context.ts';
 import type { Io, Screen } from '../io.ts';
 import { gather } from '../../../shared/ops/gather.ts';
 import { onceEach } from '../../../shared/ops/member.ts';
@@ -12,11 +12,10 @@ import { screenOf } from './top-screen.ts';
 import type { Size } from './top-screen.ts';
 import { viewOf } from './top-view.ts';
 import type { Sample } from './top-view.ts';
-
-export interface TopOptions extends CommonOptions {
-  readonly once?: boolean;
-  readonly interval?: string;
-}
+import { clusterCommand } from '../declare.ts';
+import { syntax } from '../flags.ts';
+import type { FlagsOf, ClusterFlags } from '../flags.ts';
+import { duration } from '../parse.ts';
 
 /** Logs that are looked at. */
 const LOGS_MAX = 1_000;
@@ -24,33 +23,46 @@ const LOGS_MAX = 1_000;
 const COLUMNS = 80;
 const ROWS = 24;
 
-export async function top(options: TopOptions, context: Context): Promise<number> {
-  const { io, json } = context;
-  const intervalMs =
-    options.interval === undefined
-      ? DEFAULT_TIMING.tickMs
-      : parseDuration(options.interval, '--interval', 100, 3_600_000);
-  const { screen } = io;
-  if (screen !== undefined && !json && options.once !== true) return live(options, context, intervalMs, screen);
-  let before = await sample(options, context, intervalMs);
-  for (let first = true; ; first = false) {
-    await sleep(realClock, intervalMs, io.signal);
-    if (io.signal.aborted) return OK;
-    const now = await sample(options, context, intervalMs);
-    const view = viewOf(before, now);
-    before = now;
-    if (json) io.out(JSON.stringify({ at: new Date().toISOString(), ...view }));
-    else {
-      if (!first) io.out('');
-      for (const line of screenOf(view, Date.now(), sizeOf(io, false))) io.out(line);
+const TOP_SYNTAX = syntax()
+  .option('--once', 'print one screen after one interval, and exit')
+  .option(
+    '--interval <time>',
+    'refresh interval, over which rates are measured (default 1s)',
+    duration('--interval', 100, 3_600_000),
+  );
+
+type TopFlags = FlagsOf<typeof TOP_SYNTAX> & ClusterFlags;
+
+export const topCommand = clusterCommand({
+  name: 'top',
+  summary: 'Show a live view of the cluster: roles, leaders, rates, latencies and queues.',
+  details: 'Press q to quit.',
+  examples: ['synodctl top', 'synodctl top --once --json'],
+  takes: TOP_SYNTAX,
+  async run(_args, options, context) {
+    const { io, json } = context;
+    const intervalMs = options.interval ?? DEFAULT_TIMING.tickMs;
+    const { screen } = io;
+    if (screen !== undefined && !json && options.once !== true) return live(options, context, intervalMs, screen);
+    let before = await sample(options, context, intervalMs);
+    for (let first = true; ; first = false) {
+      await sleep(realClock, intervalMs, io.signal);
+      if (io.signal.aborted) return OK;
+      const now = await sample(options, context, intervalMs);
+      const view = viewOf(before, now);
+      before = now;
+      context.print({ at: new Date().toISOString(), ...view }, () => [
+        ...(first ? [] : ['']),
+        ...screenOf(view, Date.now(), sizeOf(io, false)),
+      ]);
+      if (options.once === true)
+        return now.members.every(({ said }) => typeof said === 'string') ? nobodyAnswers(context, now.members) : OK;
     }
-    if (options.once === true)
-      return now.members.every(({ said }) => typeof said === 'string') ? nobodyAnswers(context, now.members) : OK;
-  }
-}
+  },
+});
 
 /** Draws until q or Ctrl-C; the terminal is then as it was. */
-async function live(options: TopOptions, context: Context, intervalMs: number, screen: Screen): Promise<number> {
+async function live(options: TopFlags, context: Context, intervalMs: number, screen: Screen): Promise<number> {
   const quit = new AbortController();
   const signal = AbortSignal.any([quit.signal, context.io.signal]);
   const close = screen.open((key) => {
@@ -75,7 +87,7 @@ function sizeOf({ screen, color }: Io, live: boolean): Size {
   return { columns: screen?.columns() ?? COLUMNS, rows: screen?.rows() ?? ROWS, live, color };
 }
 
-async function sample(options: TopOptions, context: Context, intervalMs: number): Promise<Sample> {
+async function sample(options: TopFlags, context: Context, intervalMs: number): Promise<Sample> {
   // Members come and go: who listens is found out each time. One that hangs must not hold up the next screen for long.
   const { endpoints } = await contextOf(options, context.io);
   const isPatient = options.once === true && options.timeout !== undefined;

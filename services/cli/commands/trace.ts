@@ -6,11 +6,11 @@ import type { MergedTrace, TraceChange, Traced, TraceMember } from '../../../sha
 import { idOfClient } from '../../../shared/client/proposal-id.ts';
 import { realClock } from '../../../shared/process/clock.ts';
 import { readPayload } from '../../../shared/wire/codec/client.ts';
-import { OK, parseDuration, withClient } from '../context.ts';
+import { OK, withClient } from '../context.ts';
 import { openTo } from '../../../shared/ops/reach.ts';
-import type { CommonOptions, Context } from '../context.ts';
+import type { Context } from '../context.ts';
 import { UsageError } from '../../../shared/ops/usage.ts';
-import { ageText, showLine, showName, timeText } from '../../../shared/ops/text.ts';
+import { ageText, showLine, showName, timeText, readName } from '../../../shared/ops/text.ts';
 import { changeBy } from '../one-change.ts';
 import { TextChart } from '../trace/chart.ts';
 import { droppedLine, jsonLine } from '../../../shared/ops/trace/recording.ts';
@@ -22,16 +22,10 @@ import { requireSvgFile, writeSvgFile } from '../trace/svg-file.ts';
 import { parseValue } from '../../../shared/ops/values.ts';
 import { ROLES } from '../../../shared/ops/endpoints.ts';
 import { withOwnIds, withPresentAcceptors } from '../../../shared/ops/gather.ts';
-
-export interface TraceOptions extends CommonOptions {
-  readonly log?: string;
-  readonly id?: string;
-  readonly propose?: string;
-  readonly for?: string;
-  readonly svg?: string;
-  readonly chart?: boolean;
-  readonly all?: boolean;
-}
+import { clusterCommand } from '../declare.ts';
+import { syntax } from '../flags.ts';
+import type { FlagsOf } from '../flags.ts';
+import { duration } from '../parse.ts';
 
 /** What a picture takes; more is not readable, and memory is bounded. */
 const SVG_ROWS_MAX = 2_000;
@@ -41,57 +35,86 @@ const FLUSH_MS = 150;
 const APPLY_MS = 3_000;
 const FOR_MS_MAX = 7 * 24 * 3_600_000;
 
-export async function trace(options: TraceOptions, context: Context): Promise<number> {
-  const { io } = context;
-  const proposal = options.id === undefined ? undefined : parseId(options.id);
-  const forMs = options.for === undefined ? undefined : parseDuration(options.for, '--for', 1, FOR_MS_MAX);
-  const value = options.propose === undefined ? undefined : readPayload(parseValue(options.propose, false));
-  if (context.json && (options.chart === true || options.svg !== undefined))
-    throw new UsageError('--json prints events; give it without --chart and --svg');
-  if (value !== undefined && proposal !== undefined) throw new UsageError('give --propose or --id, not both');
-  const log = options.log ?? (value === undefined ? undefined : 'default');
-  const addresses = await addressesOf(await withOwnIds(await withPresentAcceptors(context, { standbys: true }), ROLES));
-  if (options.svg !== undefined) requireSvgFile(options.svg);
+const TRACE_SYNTAX = syntax()
+  .option('-l, --log <name>', 'show only this log (default: all logs; with --propose, the log "default")', readName)
+  .option(
+    '--id <id>',
+    'show only this proposal, CLIENT:SESSION:SEQUENCE; with --log, also the elections of its log',
+    parseId,
+  )
+  .option('--propose <value>', 'propose this value, and show what happens to it until it is applied')
+  .option('--for <time>', 'stop after this time, such as 10s', duration('--for', 1, FOR_MS_MAX))
+  .option('--chart', 'draw a message sequence chart, with a lane for each member')
+  .option('--svg <file>', 'write the chart to this SVG file at the end')
+  .option('--all', "include heartbeats, every disk sync and Synod's internal logs");
 
-  const stop = new AbortController();
-  const end = (): void => {
-    stop.abort();
-  };
-  io.signal.addEventListener('abort', end, { once: true });
-  if (io.signal.aborted) end();
-  const cancel = forMs === undefined ? (): void => undefined : realClock.after(forMs, end);
-  const merged = mergeTraces(addresses, {
-    tls: context.tls,
-    ...(log === undefined ? {} : { log }),
-    ...(proposal === undefined ? {} : { proposal }),
-    values: true,
-    idle: options.all ?? false,
-    signal: stop.signal,
-    onChange: (change) => {
-      sayChange(change, context);
-    },
-  });
-  try {
-    const members = await merged.ready;
-    const out = new Output(options, context, members, log);
-    if (value === undefined) {
-      io.err(`following ${members.length} members${forMs === undefined ? '; Ctrl-C ends' : ` for ${ageText(forMs)}`}`);
-      for await (const event of merged) out.event(event, merged.sendingOf(event));
-    } else
-      for (const event of await proposeTraced(merged, members, log ?? 'default', value, context, end))
-        out.event(event, merged.sendingOf(event));
-    out.end();
-    return OK;
-  } finally {
-    cancel();
-    end();
-    if (merged.dropped > 0 && context.json) io.out(droppedLine(merged.dropped));
-    if (merged.dropped > 0)
-      io.err(
-        `${merged.dropped} events are missing: more happened than is told (1,000 at once and 100 a second of each member); --log or --id look closer`,
-      );
-  }
-}
+type TraceFlags = FlagsOf<typeof TRACE_SYNTAX>;
+
+export const traceCommand = clusterCommand({
+  name: 'trace',
+  summary: 'Show the events of all members in one sequence, live, until Ctrl-C.',
+  examples: [
+    'synodctl trace --log orders',
+    'synodctl trace --propose hello --chart',
+    'synodctl trace --log orders --for 10s --svg orders.svg',
+    'synodctl trace --log orders --id 0dad1b6e71458c6c8fbdf83ad72084a1:17:3',
+  ],
+  takes: TRACE_SYNTAX,
+  async run(_args, options, context) {
+    const { io } = context;
+    const { id: proposal, for: forMs } = options;
+    const value = options.propose === undefined ? undefined : readPayload(parseValue(options.propose, false));
+    if (context.json && (options.chart === true || options.svg !== undefined))
+      throw new UsageError('--json prints events; give it without --chart and --svg');
+    if (value !== undefined && proposal !== undefined) throw new UsageError('give --propose or --id, not both');
+    const log = options.log ?? (value === undefined ? undefined : 'default');
+    const addresses = await addressesOf(
+      await withOwnIds(await withPresentAcceptors(context, { standbys: true }), ROLES),
+    );
+    if (options.svg !== undefined) requireSvgFile(options.svg);
+
+    const stop = new AbortController();
+    const end = (): void => {
+      stop.abort();
+    };
+    io.signal.addEventListener('abort', end, { once: true });
+    if (io.signal.aborted) end();
+    const cancel = forMs === undefined ? (): void => undefined : realClock.after(forMs, end);
+    const merged = mergeTraces(addresses, {
+      tls: context.tls,
+      ...(log === undefined ? {} : { log }),
+      ...(proposal === undefined ? {} : { proposal }),
+      values: true,
+      idle: options.all ?? false,
+      signal: stop.signal,
+      onChange: (change) => {
+        sayChange(change, context);
+      },
+    });
+    try {
+      const members = await merged.ready;
+      const out = new EventPrinter(options, context, members, log);
+      if (value === undefined) {
+        io.err(
+          `following ${members.length} members${forMs === undefined ? '; Ctrl-C ends' : ` for ${ageText(forMs)}`}`,
+        );
+        for await (const event of merged) out.event(event, merged.sendingOf(event));
+      } else
+        for (const event of await proposeTraced(merged, members, log ?? 'default', value, context, end))
+          out.event(event, merged.sendingOf(event));
+      out.end();
+      return OK;
+    } finally {
+      cancel();
+      end();
+      if (merged.dropped > 0 && context.json) io.out(droppedLine(merged.dropped));
+      if (merged.dropped > 0)
+        io.err(
+          `${merged.dropped} events are missing: more happened than is told (1,000 at once and 100 a second of each member); --log or --id look closer`,
+        );
+    }
+  },
+});
 
 /** The members that take a connection; of the others it is told, and they hold nobody up. Throws where there is none. */
 async function addressesOf(context: Context): Promise<string[]> {
@@ -169,8 +192,8 @@ function isPhase1({ message }: Traced): boolean {
 }
 
 /** Prints events in the form that was asked for, and keeps what a picture needs. */
-class Output {
-  readonly #options: TraceOptions;
+class EventPrinter {
+  readonly #options: TraceFlags;
   readonly #context: Context;
   readonly #members: readonly TraceMember[];
   readonly #log: string | undefined;
@@ -180,7 +203,7 @@ class Output {
   #missing = 0;
   #cancelFlush: (() => void) | undefined;
 
-  constructor(options: TraceOptions, context: Context, members: readonly TraceMember[], log: string | undefined) {
+  constructor(options: TraceFlags, context: Context, members: readonly TraceMember[], log: string | undefined) {
     const { io } = context;
     this.#options = options;
     this.#context = context;

@@ -2,6 +2,7 @@
  * How a demonstration is told: as text with at most 80 columns, with messages drawn between lanes, or as one JSON object per line.
  * Only the text waits for its reader. The cluster runs ahead, so that the pace changes nothing of what happens.
  */
+import { styleText } from 'node:util';
 import type { Traced } from '../../../shared/client/trace.ts';
 import type { Io } from '../io.ts';
 import { ageText } from '../../../shared/ops/text.ts';
@@ -14,10 +15,7 @@ import type { Teller } from '../../../shared/ops/demo/teller.ts';
 import type { Text } from '../../../shared/ops/language.ts';
 
 const COLUMNS = 80;
-const BOLD = 1;
-const GREEN = 32;
-const RED = 31;
-const GRAY = 90;
+
 /** The time that a reader gets for each word of a sentence, and for a row of the chart. */
 const WORD_MS = 220;
 const ROW_MS = 150;
@@ -46,12 +44,12 @@ export class TerminalTeller implements Teller {
   }
 
   title({ en: text }: Text): void {
-    this.#say({ title: text }, ['', this.#paint(BOLD, text)]);
+    this.#say({ title: text }, ['', this.#paint('bold', text)]);
   }
 
   /** A scene begins. Says what will be done, before it is done. */
   scene({ en: text }: Text): void {
-    const head = this.#paint(GRAY, this.#chart.head());
+    const head = this.#paint('gray', this.#chart.head());
     this.#say({ scene: text }, ['', ...wrap(`${++this.#scenes}. ${text}`, ''), '', head], readingMs(text));
   }
 
@@ -71,12 +69,12 @@ export class TerminalTeller implements Teller {
   }
 
   claim({ en: text }: Text, { holds, because }: Verdict): void {
-    const mark = this.#paint(holds ? GREEN : RED, holds ? '✓' : '✗');
+    const mark = this.#paint(holds ? 'green' : 'red', holds ? '✓' : '✗');
     const [first = '', ...rest] = wrap(text, '     ');
     const lines = [
       ` ${mark}   ${first.trimStart()}`,
       ...rest,
-      ...wrap(`(${because})`, '     ').map((line) => this.#paint(GRAY, line)),
+      ...wrap(`(${because})`, '     ').map((line) => this.#paint('gray', line)),
     ];
     this.#say({ claim: text, holds, because }, lines, readingMs(text));
   }
@@ -115,8 +113,8 @@ export class TerminalTeller implements Teller {
       });
   }
 
-  #paint(color: number, text: string): string {
-    return this.#io.color === true && text !== '' ? `\u001b[${color}m${text}\u001b[0m` : text;
+  #paint(style: 'bold' | 'gray' | 'green' | 'red', text: string): string {
+    return this.#io.color === true && text !== '' ? styleText(style, text, { validateStream: false }) : text;
   }
 }
 

@@ -13,9 +13,7 @@ import { contextOf } from '../context.ts';
 import type { CommonOptions, Context } from '../context.ts';
 import type { Io } from '../io.ts';
 
-export interface ClusterOptions extends CommonOptions {
-  readonly dir?: string;
-}
+export type ClusterOptions = CommonOptions & { readonly dir?: string };
 
 export interface Cluster {
   /** Undefined without `--dir`, as on Kubernetes. */

@@ -19,16 +19,16 @@ import { changeLayout, compareLayouts, findGroup, judgeLayout } from './layout.t
 import type { Layout } from './layout.ts';
 import { listNames, Steps } from './steps.ts';
 import type { HostChange, Report } from './steps.ts';
+import { syntax, CLUSTER_FLAGS } from '../flags.ts';
+import type { FlagsOf } from '../flags.ts';
 
-export interface HostOptions extends ClusterOptions {
-  readonly witness?: readonly string[];
-  readonly group?: string;
-  readonly quorum?: string;
-  readonly dryRun?: boolean;
-  readonly yes?: boolean;
-  readonly force?: boolean;
-  readonly wait?: boolean;
-}
+export const HOST_CHANGE_FLAGS = syntax(CLUSTER_FLAGS)
+  .option('--quorum <system>', 'in the same step, set the quorum system (see synodctl quorum)')
+  .option('--dry-run', 'only show what would change')
+  .option('--yes', 'do not ask for confirmation')
+  .option('--force', 'continue even if values may be lost with a learner, or a member cannot reach a new acceptor');
+
+export type HostOptions = FlagsOf<typeof HOST_CHANGE_FLAGS> & ClusterOptions & { readonly wait?: boolean };
 
 export type Wanted = Partial<Pick<HostChange, 'add' | 'remove' | 'renew' | 'isLost'>>;
 
@@ -39,21 +39,21 @@ export async function changeHosts(
   options: HostOptions,
 ): Promise<number> {
   const { directory, context } = cluster;
-  const { io, json } = context;
+  const { io, print } = context;
   const { add = [], remove = [], renew = [], isLost = false } = wanted;
   const change = { add, remove, renew, isLost, quorum: options.quorum, force: options.force === true };
   const survives = { before: judgeLayout(before), after: judgeLayout(changeLayout(before, change)) };
-  if (json) io.out(JSON.stringify({ stage: 'planned', add, remove, renew, survives }));
-  else
-    for (const line of [...describeChange(change), '', ...compareLayouts(survives.before, survives.after), ''])
-      io.out(showLine(line));
+  print({ stage: 'planned', add, remove, renew, survives }, () =>
+    [...describeChange(change), '', ...compareLayouts(survives.before, survives.after), ''].map(showLine),
+  );
   if (options.dryRun === true) return OK;
   if (options.yes !== true && options.wait !== false) await requireYes(io);
   io.changing?.();
   let last = '';
   const report: Report = (stage, text) => {
-    const line = json ? JSON.stringify({ stage, text }) : showLine(`${stage.padEnd(8)} ${text}`);
-    if (line !== last) io.out((last = line));
+    const line = `${stage.padEnd(8)} ${text}`;
+    if (line !== last) print({ stage, text }, () => showLine(line));
+    last = line;
   };
   const say = (text: string): void => report('keys', text);
   if (directory !== undefined && add.length > 0)

@@ -3,26 +3,12 @@ import { existsSync, readdirSync, statSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { SynodError } from '../../../shared/base/errors.ts';
 import { isNoMatter } from '../../../shared/base/no-matter.ts';
-import { ACCEPTORS_MAX, ACCEPTORS_MIN } from '../../../shared/paxos/quorum/quorum.ts';
 import { isQuorumSetting, QUORUM_FORMS, quorumSystem } from '../../../shared/paxos/quorum/setting.ts';
 import { newId } from '../../../shared/process/clock.ts';
 import { configurationId } from '../../../shared/host/configuration.ts';
 import { requireComplete } from '../../../shared/process/files.ts';
-import { parseNumber } from '../context.ts';
 import { UsageError } from '../../../shared/ops/usage.ts';
-
-export interface RestoreOptions {
-  readonly into?: string;
-  readonly cluster?: string;
-  readonly acceptors?: string;
-  readonly quorum?: string;
-  readonly learner?: string;
-  readonly without?: readonly string[];
-  readonly relistStores?: boolean;
-  readonly dryRun?: boolean;
-  readonly yes?: boolean;
-  readonly json?: boolean;
-}
+import type { RestoreFlags } from '../commands/cluster.ts';
 
 /** The cluster that the restore will create. */
 export interface Plan {
@@ -35,7 +21,6 @@ export interface Plan {
   readonly learner: number | undefined;
 }
 
-const ID_MAX = 65_535;
 /**
  * The name of a directory's lock. A directory that contains only a lock counts as empty: the restore later either
  * acquires the lock or fails because another process holds it.
@@ -43,7 +28,7 @@ const ID_MAX = 65_535;
 const LOCK = /^lock\.[0-9a-f]+\.sock$/;
 
 /** Throws UsageError for a missing or malformed flag, and INVALID_ARGUMENT for an unsafe quorum system. */
-export function parsePlan(options: RestoreOptions): Plan {
+export function parsePlan(options: RestoreFlags): Plan {
   const { into, cluster: given } = options;
   if (into === undefined) throw new UsageError('--into DIR is needed: the folder for the data of the new cluster');
   if (given === undefined)
@@ -55,11 +40,11 @@ export function parsePlan(options: RestoreOptions): Plan {
     throw new UsageError(
       `--cluster must be 1 to 64 letters, digits, dots, dashes or underscores, not ${JSON.stringify(cluster)}`,
     );
-  const acceptors = parseAcceptorIds(options.acceptors ?? '3');
+  const acceptors = options.acceptors ?? [1, 2, 3];
   const quorum = options.quorum ?? 'majority';
   if (!isQuorumSetting(quorum)) throw new UsageError(`--quorum must be ${QUORUM_FORMS}, not ${JSON.stringify(quorum)}`);
   const { setting } = quorumSystem(quorum, acceptors);
-  const learner = options.learner === undefined ? undefined : parseNumber(options.learner, '--learner', 1, ID_MAX);
+  const { learner } = options;
   return {
     into,
     cluster,
@@ -68,19 +53,6 @@ export function parsePlan(options: RestoreOptions): Plan {
     quorum: setting,
     learner,
   };
-}
-
-/** Parses `--acceptors`: either a count (`3`) or a list of ids (`1,2,5`). */
-function parseAcceptorIds(given: string): readonly number[] {
-  const ids = given.includes(',')
-    ? given.split(',').map((part) => parseNumber(part.trim(), '--acceptors', 1, ID_MAX))
-    : Array.from({ length: parseNumber(given, '--acceptors', ACCEPTORS_MIN, ACCEPTORS_MAX) }, (_, i) => i + 1);
-  if (new Set(ids).size !== ids.length) throw new UsageError(`--acceptors names an id twice: ${given}`);
-  if (ids.length < ACCEPTORS_MIN || ids.length > ACCEPTORS_MAX)
-    throw new UsageError(
-      `--acceptors names ${ids.length}; a cluster has ${String(ACCEPTORS_MIN)} to ${String(ACCEPTORS_MAX)}`,
-    );
-  return [...ids].sort((a, b) => a - b);
 }
 
 /** Returns the data directories of the new cluster's acceptors and learner. */

@@ -22,13 +22,9 @@ import { superviseChild } from './supervise-child.ts';
 import { Salvage } from './salvage.ts';
 import { disputedIn, lockLearnerDirectory } from './source.ts';
 import { saveRecords } from '../store/snapshot-file.ts';
+import type { Output } from '../output.ts';
 
 const REMEDY = 'Nothing can be salvaged from it: try the folder of another learner';
-
-export interface SalvageOptions {
-  readonly storeNumber?: string;
-  readonly json?: boolean;
-}
 
 interface Report extends Pick<Salvaged, 'revision' | 'saved' | 'skipped' | 'damagedRows' | 'isWhole' | 'auth'> {
   /** Whose folder it is; null if its identity is lost. */
@@ -43,9 +39,12 @@ interface Report extends Pick<Salvaged, 'revision' | 'saved' | 'skipped' | 'dama
   readonly unnamedLogs: number;
 }
 
-export async function salvageStore(folder: string, file: string, options: SalvageOptions, io: Io): Promise<number> {
-  const { storeNumber: number = '1', json = false } = options;
-  if (!/^[1-9]\d{0,14}$/.test(number)) throw new UsageError('--store-number must be a whole number from 1');
+export async function salvageStore(
+  folder: string,
+  file: string,
+  number: number,
+  { io, print }: Output,
+): Promise<number> {
   // It may be the last snapshot, which has what this one lacks.
   if (existsSync(file)) throw new UsageError(`${file} exists: give the name of a new file`);
   if (resolve(file).startsWith(`${resolve(folder)}${sep}`))
@@ -56,9 +55,8 @@ export async function salvageStore(folder: string, file: string, options: Salvag
   };
   if (io.apart !== undefined) return superviseChild(io.apart(), io, { directories: [folder], remedy: REMEDY, undo });
   const lock = await lockLearnerDirectory(folder);
-  const report = await salvage(folder, storeLog(Number(number)), file, io).finally(() => lock.release());
-  if (json) io.out(JSON.stringify(report));
-  else for (const line of linesOf(report)) io.out(showLine(line));
+  const report = await salvage(folder, storeLog(number), file, io).finally(() => lock.release());
+  print(report, () => linesOf(report).map(showLine));
   const { isWhole, isDisputed, unnamedLogs, skipped } = report;
   return isWhole && !isDisputed && unnamedLogs === 0 && skipped.length === 0 ? EXIT.ok : EXIT.refused;
 }

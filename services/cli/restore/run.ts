@@ -17,7 +17,7 @@ import { START_WITH } from '../../../shared/client/local-ports.ts';
 import { superviseChild } from './supervise-child.ts';
 import { describePlaced } from './stores.ts';
 import { parsePlan, requireEmpty } from './plan.ts';
-import type { Plan, RestoreOptions } from './plan.ts';
+import type { Plan } from './plan.ts';
 import { RELIST } from './relist.ts';
 import type { Relisted } from './relist.ts';
 import { openSource, parseDirectories } from './source.ts';
@@ -25,6 +25,8 @@ import type { Source } from './source.ts';
 import { fillFromSource, isLocal, undoCluster, writeCluster } from './write.ts';
 import { table } from '../../../shared/ops/table.ts';
 import { shellName, shellText, showName } from '../../../shared/ops/text.ts';
+import type { RestoreFlags } from '../commands/cluster.ts';
+import type { Output } from '../output.ts';
 
 /** Logs that are listed for a person; `--json` lists all. */
 const LOGS_SHOWN = 40;
@@ -35,12 +37,16 @@ const ABOUT_DISPUTES = [
   'Unless you know that it is right, restore from a learner without such a line, or leave the log out with --without LOG.',
 ];
 
-export async function restoreCluster(given: string, options: RestoreOptions, io: Io): Promise<number> {
+export async function restoreCluster(
+  given: string,
+  options: RestoreFlags,
+  { io, json, print }: Output,
+): Promise<number> {
   const folders = parseDirectories(given);
   const [folder = given] = folders;
   const plan = options.dryRun === true ? undefined : parsePlan(options);
-  const isJson = options.json === true;
-  if (plan !== undefined && options.yes !== true && (isJson || io.piped))
+
+  if (plan !== undefined && options.yes !== true && (json || io.piped))
     throw new UsageError(
       'there is no terminal to confirm in: run it with --dry-run to see what will be missing, then add --yes',
     );
@@ -53,13 +59,10 @@ export async function restoreCluster(given: string, options: RestoreOptions, io:
     const { identity } = source.store;
     if (plan === undefined) {
       const damaged = damagedIn(source);
-      if (isJson) io.out(JSON.stringify({ from: identity, ...logsOf(source), damaged }));
-      else
-        for (const line of [
-          ...holdings(folder, identity, source),
-          ...damaged.map((log) => `DAMAGED: ${showName(log)}`),
-        ])
-          io.out(line);
+      print({ from: identity, ...logsOf(source), damaged }, () => [
+        ...holdings(folder, identity, source),
+        ...damaged.map((log) => `DAMAGED: ${showName(log)}`),
+      ]);
       refuseUnlisted(source);
       refuseAbsent(source);
       return damaged.length === 0 ? EXIT.ok : EXIT.refused;
@@ -69,20 +72,22 @@ export async function restoreCluster(given: string, options: RestoreOptions, io:
     refuseUnlisted(source);
     refuseAbsent(source);
     requireEmpty(plan, learner);
-    if (!isJson)
-      for (const line of [...holdings(folder, identity, source), '', ...missing(plan, options)]) io.out(line);
+    print([], () => [...holdings(folder, identity, source), '', ...missing(plan, options)]);
     if (options.yes !== true) await confirm(plan, io);
     io.changing?.();
     await writeCluster(plan, fillFromSource(source), learner, io);
-    if (isJson) io.out(JSON.stringify(resultOf(plan, learner, identity, source)));
-    else for (const line of ['', ...describePlaced(source.placed), ...next(plan, learner)]) io.out(line);
+    print(resultOf(plan, learner, identity, source), () => [
+      '',
+      ...describePlaced(source.placed),
+      ...next(plan, learner),
+    ]);
     return EXIT.ok;
   } finally {
     await source.close();
   }
 }
 
-function remedyOf({ without = [] }: RestoreOptions): string {
+function remedyOf({ without = [] }: RestoreFlags): string {
   return without.includes(UNSCANNED)
     ? 'Restore from another learner, or leave out the log that has this page: --without LOG'
     : WITHOUT_SCAN;
@@ -109,7 +114,7 @@ function refuseAbsent({ uncovered, ends }: Source): void {
 }
 
 /** R7: members of two clusters with one id would take one another for their own. */
-function refuseSame({ cluster }: RestoreOptions, identity: ReplicaIdentity): void {
+function refuseSame({ cluster }: RestoreFlags, identity: ReplicaIdentity): void {
   if (identity === LOST_IDENTITY && cluster !== 'new')
     throw new SynodError(
       'FAILED_PRECONDITION',
@@ -201,9 +206,9 @@ function newList(relisted: Relisted): string[] {
 }
 
 /** What is lost, without softening. */
-function missing({ cluster }: Plan, { without = [], relistStores = false }: RestoreOptions): string[] {
+function missing({ cluster }: Plan, { without = [], relistStores }: RestoreFlags): string[] {
   const isListed = (log: string): boolean =>
-    storeNumber(log) === DEFAULT_STORE.number || !(relistStores || without.includes(STORES_LOG));
+    storeNumber(log) === DEFAULT_STORE.number || !(relistStores === true || without.includes(STORES_LOG));
   const limits = `- Without "${RETENTION_LOG}", no limit of log keep holds any more, and the names of ended logs can be used again.`;
   return [
     `Cluster ${cluster} will begin with these slots. What may be missing in it:`,

@@ -22,9 +22,9 @@ import type { Replica } from '../../../shared/replica/replica.ts';
 import { UsageError } from '../../../shared/ops/usage.ts';
 import { listStores, placeStores, withGroups } from './stores.ts';
 import type { NamedStore, PlacedStore } from './stores.ts';
-import type { RestoreOptions } from './plan.ts';
 import { readSoundEntries, relisted } from './relist.ts';
 import type { Relisted } from './relist.ts';
+import type { RestoreFlags } from '../commands/cluster.ts';
 
 /** Matches names such as `#7`, with which `--without` refers by number to a log whose name is unreadable. */
 const UNNAMED = /^#\d+$/;
@@ -67,7 +67,7 @@ export function parseDirectories(given: string): string[] {
  * Locks and opens the directories. Rejects with FAILED_PRECONDITION if a learner is running in one, and with NOT_FOUND
  * or DATA_LOSS if its replica is missing or damaged.
  */
-export async function openSource(directories: readonly string[], options: RestoreOptions): Promise<Source> {
+export async function openSource(directories: readonly string[], options: RestoreFlags): Promise<Source> {
   const { without: given = [], relistStores: relists = false } = options;
   const without = [...given, ...(relists ? [STORES_LOG] : [])];
   const stack = new AsyncDisposableStack();

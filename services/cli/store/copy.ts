@@ -136,12 +136,12 @@ export async function transfer(
 }
 
 /** Returns a function that prints the progress at most once every PROGRESS_MS, so it can be called for every key. */
-export function progressReporter({ io, json }: StoreContext): (counts: { keys: number; bytes: number }) => void {
+export function progressReporter({ print }: StoreContext): (counts: { keys: number; bytes: number }) => void {
   let reportedAt = performance.now();
   return ({ keys, bytes }) => {
     if (performance.now() - reportedAt < PROGRESS_MS) return;
     reportedAt = performance.now();
-    io.out(json ? JSON.stringify({ progress: { keys, bytes } }) : `${countText(keys, 'key')}, ${bytesText(bytes)}`);
+    print({ progress: { keys, bytes } }, () => `${countText(keys, 'key')}, ${bytesText(bytes)}`);
   };
 }
 

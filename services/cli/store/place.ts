@@ -7,6 +7,8 @@ import { timeoutOf } from '../context.ts';
 import type { CommonOptions } from '../context.ts';
 import type { Io } from '../io.ts';
 import { changeBy } from '../one-change.ts';
+import type { Output } from '../output.ts';
+import { createOutput } from '../output.ts';
 
 export interface StoreOptions extends CommonOptions {
   readonly endpoint?: string;
@@ -14,14 +16,12 @@ export interface StoreOptions extends CommonOptions {
 }
 
 /** The context that all store commands receive. */
-export interface StoreContext {
-  readonly io: Io;
-  readonly json: boolean;
+export interface StoreContext extends Output {
   readonly place: StorePlace;
 }
 
 export async function storeContextOf(options: StoreOptions, io: Io): Promise<StoreContext> {
-  return { io, json: options.json ?? false, place: await placeOf(options, io) };
+  return { ...createOutput(options, io), place: await placeOf(options, io) };
 }
 
 /** Makes one change to the store with a new client. `changeBy` describes how Ctrl-C is handled. */

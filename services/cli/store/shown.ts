@@ -14,15 +14,18 @@ import {
 import type { KeyValue } from '../../../shared/wire/gen-store/etcd/kv.ts';
 import type { Author } from '../../../shared/ops/store/changes.ts';
 import { showLine, showName } from '../../../shared/ops/text.ts';
+import { syntax } from '../flags.ts';
+import type { FlagsOf } from '../flags.ts';
 
-export interface FormOptions {
-  readonly hex?: boolean;
-  readonly base64?: boolean;
-}
+export const FORM_FLAGS = syntax()
+  .option('--hex', 'read and print values as hex digits')
+  .option('--base64', 'read and print values as base64');
+
+type FormOptions = FlagsOf<typeof FORM_FLAGS>;
 
 export type Form = 'text' | 'hex' | 'base64';
 
-export function formOf({ hex = false, base64 = false }: FormOptions): Form {
+export function formOf({ hex, base64 }: FormOptions): Form {
   if (hex && base64) throw new UsageError('give --hex or --base64, not both');
   return hex ? 'hex' : base64 ? 'base64' : 'text';
 }
@@ -127,4 +130,11 @@ export function printValue(value: Uint8Array, form: Form, io: Io): void {
 export function jsonAuthor(author: Author | undefined): object {
   if (author === undefined) return { time: null, user: null };
   return { time: new Date(author.unixMs).toISOString(), user: author.user === '' ? null : author.user };
+}
+
+/** Like `readKey`, but also throws a UsageError if the key is empty. */
+export function requireKey(given: string): Uint8Array {
+  const key = readKey(given);
+  if (key.length === 0) throw new UsageError('the KEY is empty');
+  return key;
 }

@@ -7,7 +7,7 @@ import {
   RangeRequest,
 } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import type { Compare, RequestOp } from '../../../shared/wire/gen-store/etcd/rpc.ts';
-import { parseNumber } from '../context.ts';
+import { parseNumber } from '../parse.ts';
 import { UsageError } from '../../../shared/ops/usage.ts';
 import { spanOf } from '../../../shared/client/store/keys.ts';
 import { readLease } from '../../../shared/ops/values.ts';

@@ -8,13 +8,9 @@ import { boundsOf } from '../../../shared/kv/bounds.ts';
 import { storeNumber } from '../../../shared/kv/log.ts';
 import { isoTime } from '../../../shared/backup/catalog.ts';
 import { withCatalog, workOf } from '../backup/run.ts';
-import type { BackupOptions } from '../backup/run.ts';
-import type { Io } from '../io.ts';
 import type { Keys } from './plan.ts';
-
-export interface FromOptions extends Pick<BackupOptions, 'keyFile' | 'store' | 'scratch' | 'json'> {
-  readonly otherStore?: boolean;
-}
+import type { UndoFlags } from '../commands/kv-undo.ts';
+import type { Output } from '../output.ts';
 
 interface Wanted {
   readonly where: string;
@@ -27,13 +23,13 @@ interface Wanted {
 /** Replays the backup and passes the keys in `span` to `use`. The keys can be read only until `use` settles. */
 export function withKeysOfBackup<T>(
   { where, point, span, storeId }: Wanted,
-  options: FromOptions,
-  io: Io,
+  options: UndoFlags,
+  output: Output,
   use: (keys: Keys) => Promise<T>,
 ): Promise<T> {
-  return withCatalog(where, options, io, async (opened) => {
+  return withCatalog(where, options, output.io, async (opened) => {
     const catalog = { ...opened, timeFlag: '--to' } as const;
-    const question = { ...(await workOf(options, io)), store: options.store, point };
+    const question = { ...(await workOf(options, output)), store: options.store, point };
     const log = await logOfStore(catalog, question);
     const number = String(storeNumber(log));
     // Refuse the backup of a different store. Otherwise a forgotten --store or --endpoint would replace all keys with
@@ -45,11 +41,7 @@ export function withKeysOfBackup<T>(
       );
     return withStoreAt(catalog, question, (found) => {
       const [time, { revision }] = [isoTime(found.time), found];
-      io.out(
-        options.json === true
-          ? JSON.stringify({ from: { time, revision } })
-          : `from the backup: revision ${revision}, as of ${time}`,
-      );
+      output.print({ from: { time, revision } }, () => `from the backup: revision ${revision}, as of ${time}`);
       const { from, below } = boundsOf(span.key, span.rangeEnd);
       return use(found.keys(from, below));
     });

@@ -257,7 +257,7 @@ describe('propose', () => {
   });
 
   test('the slot to look from is not above a line of unknown outcome, although lines around it were chosen later', async () => {
-    const printer = new Printer({ io: { out: () => undefined } } as unknown as Context, 'x', false, 'line');
+    const printer = new Printer({ print: () => undefined } as unknown as Context, 'x', false, 'line');
     const answer = (firstSequence: number, how: object): void => {
       printer.answered({ firstSequence, count: 1, ...how } as StreamAnswer);
     };
@@ -490,7 +490,7 @@ describe('exit codes', () => {
   test("help begins with a command's own flags", async () => {
     const flagsOf = async (...command: string[]) =>
       (await synodctl([...command, '--help'])).out.join().match(/^ {2}-\S+/gm);
-    expect((await flagsOf('logs'))?.slice(0, 3)).toEqual(['  --all', '  --limit', '  --endpoints']);
+    expect((await flagsOf('logs'))?.slice(0, 3)).toEqual(['  --all', '  --limit', '  --json']);
     expect((await flagsOf('kv', 'put'))?.[0]).toBe('  --hex');
   });
 

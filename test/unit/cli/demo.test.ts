@@ -519,6 +519,7 @@ describe('where it cannot be played', () => {
   const context = () => ({
     io: { err: () => undefined, out: () => undefined, signal: new AbortController().signal } as never,
     json: false,
+    print: () => undefined,
     timeoutMs: 120_000,
     endpoints: parseEndpoints(
       ['acceptor', 'proposer', 'learner'].map((role) => `${role}=${server.address}`).join(','),

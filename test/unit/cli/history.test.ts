@@ -547,7 +547,7 @@ describe('a screen', () => {
       notFound: new Map(),
     });
     const shown = (color: boolean): string => screenOf(view, 0, { columns: 80, rows: 24, live: false, color }).join();
-    expect(shown(true)).toContain('\u001b[31mdown\u001b[0m');
+    expect(shown(true)).toContain('\u001b[31mdown\u001b[39m');
     expect(shown(false)).not.toContain('\u001b');
   });
 

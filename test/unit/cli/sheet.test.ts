@@ -8,16 +8,16 @@ import type { Member } from '../../../shared/ops/gather.ts';
 import { logRows } from '../../../shared/ops/log-rows.ts';
 import type { LogRow } from '../../../shared/ops/log-rows.ts';
 import { processIo } from '../../../services/cli/io.ts';
-import { Sheet, painted } from '../../../services/cli/sheet.ts';
+import { Sheet } from '../../../services/cli/sheet.ts';
 
 function printed(io: { columns?: number; color?: boolean }, print: (sheet: Sheet) => void): string[] {
-  const lines: string[] = [];
-  print(new Sheet({ ...io, out: (line) => lines.push(line) }));
-  return lines;
+  const sheet = new Sheet(io);
+  print(sheet);
+  return sheet.lines;
 }
 
 test('a sentence is broken between words', () => {
-  const lines = printed({ columns: 12 }, (sheet) => sheet.say('one  two three four a-very-long-word five'));
+  const lines = printed({ columns: 12 }, (sheet) => sheet.paragraph('one  two three four a-very-long-word five'));
   expect(lines).toEqual(['one  two', '  three four', '  a-very-long-word', '  five']);
 });
 
@@ -30,19 +30,16 @@ test('a cell that would make a table too wide gets a line of its own, and notes 
   expect(table(24, 'at')).toEqual(['a            b', '  a note', 'a-long-name', '  some-address']);
 });
 
-test('only the column of states has colours, and they move nothing', () => {
+test('only states have colours, and they move nothing', () => {
   const table = (color: boolean): string[] =>
-    printed({ color }, (sheet) => sheet.table(['state', 'log'], [{ cells: ['down', 'down'] }], { state: 'state' }));
-  expect(table(true)).toEqual(['state  log', '\u001b[31mdown\u001b[0m   down']);
+    printed({ color }, (sheet) => sheet.table(['state', 'log'], [{ cells: [{ text: 'down', tone: 'bad' }, 'down'] }]));
+  expect(table(true)).toEqual(['state  log', '\u001b[31mdown\u001b[39m   down']);
   expect(table(false)).toEqual(['state  log', 'down   down']);
 });
 
-test.each([
-  ['OK', ': values can be chosen', 32],
-  ['OK', ': values can be chosen, although 1 of 3 acceptors is silent', 33],
-  ['NO QUORUM', ': nothing can be chosen', 31],
-])('%s%s has colour %i', (state, rest, color) => {
-  expect(painted(state + rest)).toBe(`\u001b[${color}m${state}\u001b[0m${rest}`);
+test('the state that begins a paragraph has its colour', () => {
+  const lines = printed({ color: true }, (sheet) => sheet.paragraph('OK: all is well', { text: 'OK', tone: 'good' }));
+  expect(lines).toEqual(['\u001b[32mOK\u001b[39m: all is well']);
 });
 
 const { isTTY } = process.stdout;
