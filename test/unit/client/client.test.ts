@@ -546,9 +546,9 @@ describe('a stream of proposals', () => {
     log.refusesStreams = true;
     const stream = client().proposeStream('a');
     await stream.write(['x', 'y']);
-    const told = /^2 values from number 1 on were refused: the session expired$/;
-    await expect(stream.finish()).rejects.toMatchObject({ outcome: 'none', message: expect.stringMatching(told) });
-    await expect(stream.write(['z'])).rejects.toThrow(told);
+    const refusal = /^2 values from number 1 on were refused: the session expired$/;
+    await expect(stream.finish()).rejects.toMatchObject({ outcome: 'none', message: expect.stringMatching(refusal) });
+    await expect(stream.write(['z'])).rejects.toThrow(refusal);
     expect(log.texts()).toEqual([]);
   });
 

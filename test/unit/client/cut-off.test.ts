@@ -216,3 +216,18 @@ test.each([
     await expect(write).rejects.toMatchObject({ outcome, message: expect.stringMatching(/^no proposer; /) });
   },
 );
+
+test.each(WAYS)('a write by %s has no effect if the login before it fails with an unknown outcome', async (_, put) => {
+  const user = { name: 'a', password: 'b' };
+  const client = new StoreClient({ addresses: [await learner(true)], tls: undefined, user, timeoutMs: 60_000 });
+  // `call` probes for a quorum only before its first write, so let that one pass.
+  const calls = jest.spyOn(Connection.prototype, 'unary').mockResolvedValue({ token: 't' });
+  cleanups.push(
+    () => calls.mockRestore(),
+    () => client.end(),
+  );
+  await put(client);
+  client.recover(new ClientError('UNAUTHENTICATED', 'invalid auth token', 'none').because('token-expired'), undefined);
+  calls.mockRejectedValue(new ClientError('UNKNOWN', 'the login broke off', 'unknown'));
+  await expect(put(client)).rejects.toMatchObject({ message: 'the login broke off', outcome: 'none' });
+});

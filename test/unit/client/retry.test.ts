@@ -67,7 +67,7 @@ async function ends(
   return { error, tries };
 }
 
-test('after the deadline the reason that a proposer gave is told, though the last try had no answer', async () => {
+test('after the deadline the reason that a proposer gave is reported, though the last try had no answer', async () => {
   const { error, tries } = await ends(true);
   expect(error.message).toMatch(new RegExp(`tries; last: ${WHY}$`));
   expect([error.code, error.outcome]).toEqual(['DEADLINE_EXCEEDED', 'unknown']);
@@ -161,7 +161,7 @@ test.each(['DEADLINE_EXCEEDED', 'UNAVAILABLE'] as const)(
   },
 );
 
-test('where nobody gave a reason, that nobody answered is told', async () => {
+test('where nobody gave a reason, the error reports that nobody answered', async () => {
   const { error } = await ends(false);
   expect(error.message).toContain('did not answer in time');
 });
@@ -172,7 +172,7 @@ test.each([
   ['is asked again if it was late', 'no answer', { silent: true }, 'found'],
   ['is not waited for if it is down', 'no answer', { unreachable: true }, STOPPED],
   ['is not waited for if the log is damaged there', STOPPED, {}, STOPPED],
-])('if a log is stopped at one learner, the other one %s', async (_, said, how, expected) => {
+])('if a log is stopped at one learner, the other one %s', async (_, text, how, expected) => {
   const routes = new Routes('learner', ['127.0.0.1:1', '127.0.0.1:2'], 0);
   // Imitate real connections, where the learner that answers is preferred to the one that was silent.
   const [stopped] = routes.others(undefined as never);
@@ -196,8 +196,8 @@ test.each([
         );
       if (missed++ > 0) return Promise.resolve('found');
       return Promise.reject(
-        new ClientError('UNAVAILABLE', said, 'none', { address, ...how }).because(
-          said === STOPPED ? 'log-stopped' : undefined,
+        new ClientError('UNAVAILABLE', text, 'none', { address, ...how }).because(
+          text === STOPPED ? 'log-stopped' : undefined,
         ),
       );
     },
@@ -342,9 +342,9 @@ test.each([
 });
 
 test('the error of the stopped log of limits says what that means for other logs', () => {
-  const said = (log: string): string => stoppedError({ log, slot: 1, reason: 'a damaged row' }).message;
-  expect(said('synod.machine.retention')).toContain('none is trimmed or ended here');
-  expect(said('orders')).not.toContain('trimmed');
+  const text = (log: string): string => stoppedError({ log, slot: 1, reason: 'a damaged row' }).message;
+  expect(text('synod.machine.retention')).toContain('none is trimmed or ended here');
+  expect(text('orders')).not.toContain('trimmed');
 });
 
 test.each([

@@ -6,10 +6,10 @@ import { Pauses } from '../../../shared/client/subscription.ts';
 const REFUSAL = new ClientError('UNAVAILABLE', 'the log is stopped', 'none', { address: '127.0.0.1:1' });
 
 /** Simulates twenty streams, each of which is refused `ms` milliseconds after its response headers. */
-function refusedAfter(ms: number): { readonly told: ClientError[]; readonly lastPauseMs: number } {
+function refusedAfter(ms: number): { readonly notified: ClientError[]; readonly lastPauseMs: number } {
   let now = 0;
-  const told: ClientError[] = [];
-  const pauses = new Pauses((error) => told.push(error), { now: () => now }, { next: () => 0.5 });
+  const notified: ClientError[] = [];
+  const pauses = new Pauses((error) => notified.push(error), { now: () => now }, { next: () => 0.5 });
   let lastPauseMs = 0;
   for (let i = 0; i < 20; i++) {
     pauses.opened();
@@ -18,17 +18,17 @@ function refusedAfter(ms: number): { readonly told: ClientError[]; readonly last
     lastPauseMs = pauses.next();
     now += lastPauseMs;
   }
-  return { told, lastPauseMs };
+  return { notified, lastPauseMs };
 }
 
-test('a subscription that is refused right after the headers pauses ever longer, and its reader is told once', () => {
-  const { told, lastPauseMs } = refusedAfter(500);
-  expect(told).toEqual([REFUSAL]);
+test('a subscription that is refused right after the headers pauses ever longer, and its reader is notified once', () => {
+  const { notified, lastPauseMs } = refusedAfter(500);
+  expect(notified).toEqual([REFUSAL]);
   expect(lastPauseMs).toBe(500);
 });
 
 test('negative control: one that was served for a while goes on at once, and silently', () => {
-  const { told, lastPauseMs } = refusedAfter(60_000);
-  expect(told).toEqual([]);
+  const { notified, lastPauseMs } = refusedAfter(60_000);
+  expect(notified).toEqual([]);
   expect(lastPauseMs).toBe(5);
 });
