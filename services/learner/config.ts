@@ -23,7 +23,9 @@ const file = (describe: string) => optional(text({ describe, form: 'FILE' }));
 
 /** The TLS settings for the ports on which stores serve etcd clients. */
 const storeTlsSettings = {
-  'etcd.cert': file("the server certificate of the stores, with its intermediates (etcd's --cert-file; default: tls.cert)"),
+  'etcd.cert': file(
+    "the server certificate of the stores, with its intermediates (etcd's --cert-file; default: tls.cert)",
+  ),
   'etcd.key': file("the private key of etcd.cert (etcd's --key-file)"),
   'etcd.ca': file("with etcd.cert: the authorities that sign the certificates of clients (etcd's --trusted-ca-file)"),
   'etcd.crl': file("a list of revoked certificates of clients, in DER or PEM (etcd's --client-crl-file)"),
@@ -69,7 +71,8 @@ export const learnerSettings = z
     data: dataFolder,
     group: optionalOrEmpty(
       text({
-        describe: 'the group of this learner; it holds only the stores that are placed in that group (default: default)',
+        describe:
+          'the group of this learner; it holds only the stores that are placed in that group (default: default)',
         pattern: GROUP_NAME,
         must: GROUP_FORM,
       }),
@@ -113,7 +116,8 @@ export const learnerSettings = z
       default: 'false',
     }),
     'store.quota': size({
-      describe: 'the maximum size of a store's keys and values, including old revisions; a full store refuses writes that add data',
+      describe:
+        'the maximum size of the keys and values of a store, including old revisions; a full store refuses writes that add data',
       default: '2GiB',
       min: 1024 * 1024,
     }),
@@ -126,7 +130,8 @@ export const learnerSettings = z
     ),
     'store.keep.revisions': optional(
       integer({
-        describe: 'compact all but the latest N revisions of a store; if store.keep.time is set too, a revision stays until both allow its removal',
+        describe:
+          'compact all but the latest N revisions of a store; if store.keep.time is set too, a revision stays until both allow its removal',
         min: 1,
         max: Number.MAX_SAFE_INTEGER,
       }),
