@@ -10,7 +10,6 @@ import { learnerSettings } from '../../services/learner/config.ts';
 import { proposerSettings } from '../../services/proposer/config.ts';
 import { scalerSettings } from '../../services/scaler/config.ts';
 import { envOf } from '../../shared/process/config/load.ts';
-import { readDuration, readSize } from '../../shared/process/config/units.ts';
 import type { Meta } from '../../shared/process/config/values.ts';
 import { CHART } from './render.ts';
 
@@ -34,30 +33,18 @@ export type Rule = { readonly must: string } & (
   { readonly words: readonly string[] } | { readonly form: string; readonly min: number; readonly max: number }
 );
 
-const READERS: Readonly<Record<string, (text: string) => number | undefined>> = {
-  N: Number,
-  SIZE: readSize,
-  DURATION: readDuration,
-};
-
-function findRule(variable: string, type: z.ZodType): Rule | undefined {
-  const { form } = type.meta() as unknown as Meta;
+function findRule(type: z.ZodType): Rule | undefined {
+  const { form, min, max } = type.meta() as unknown as Meta;
   const must = type.safeParse('?').error?.issues[0]?.message ?? '';
   if (/^[\w.]+(\|[\w.]+)+$/.test(form)) return { words: form.split('|'), must };
-  const read = READERS[form];
-  if (read === undefined) return undefined;
-  // Parse the bounds from the error message. A setting's metadata can omit a bound and use the default of its type, but
-  // the message always has both.
-  const [min, max] = / from (\S+) to (\S+)$/.exec(must)?.slice(1).map(read) ?? [];
-  if (min === undefined || max === undefined) throw new Error(`the message of ${variable} names no range: ${must}`);
-  return { form, min, max, must };
+  return min === undefined || max === undefined ? undefined : { form, min, max, must };
 }
 
 /** Returns the contents of settings.json, with one line per variable. */
 export function rulesText(): string {
   const rules = new Map<string, Set<string>>();
   for (const [variable, type] of SETTINGS) {
-    const rule = findRule(variable, type);
+    const rule = findRule(type);
     if (rule !== undefined) rules.set(variable, (rules.get(variable) ?? new Set<string>()).add(JSON.stringify(rule)));
   }
   const lines = [...rules].map(([variable, own]) => `  "${variable}": [${[...own].join(', ')}]`).sort();

@@ -51,18 +51,18 @@ export async function superviseChild(child: Promise<Ended>, io: Io, work: Work):
   }
 }
 
-function explainSignal(signal: string, said: string, { directories, remedy }: Work): SynodError {
+function explainSignal(signal: string, stderr: string, { directories, remedy }: Work): SynodError {
   const directory = directories.join(' or ');
   // Node (out of heap) and LMDB (damaged page) both abort with SIGABRT, so only stderr tells them apart. The child has
   // the same heap limit as this process.
-  if (/heap limit Allocation failed|CALL_AND_RETRY_LAST/.test(said)) {
+  if (/heap limit Allocation failed|CALL_AND_RETRY_LAST/.test(stderr)) {
     const mib = Math.round(heapLimit() / 2 ** 20);
     return new SynodError(
       'RESOURCE_EXHAUSTED',
       `the heap of ${mib} MiB is too small for ${directory}. Raise it as far as the memory allows, such as with NODE_OPTIONS=--max-old-space-size=${4 * mib}; then try again`,
     );
   }
-  if (blamesMemory(said))
+  if (blamesMemory(stderr))
     return new SynodError(
       'RESOURCE_EXHAUSTED',
       `the process that read ${directory} ran out of memory. Check the free memory and its limits (ulimit -v); then try again`,

@@ -178,14 +178,14 @@ function reachRisks({ unreached = [], unchecked = [] }: Plan): Remark<Risk>[] {
   return unchecked.length === 0 ? risks : [...risks, { kind: 'unchecked', text }];
 }
 
-function lossText(losses: number): string {
+function lossText(losses: number, noun: 'loss' | 'further loss' = 'loss'): string {
   if (losses < 0) return 'no quorum';
-  return losses === 0 ? 'no loss' : `any ${losses} ${losses === 1 ? 'loss' : 'losses'}`;
+  return losses === 0 ? `no ${noun}` : `any ${losses} ${noun}${losses === 1 ? '' : 'es'}`;
 }
 
 /** Returns a text such as `acceptor 3 is out; survives no further loss`. */
 function outText(silent: readonly number[], losses: number): string {
-  const rest = losses < 0 ? lossText(losses) : `survives ${lossText(losses).replace('loss', 'further loss')}`;
+  const rest = losses < 0 ? lossText(losses) : `survives ${lossText(losses, 'further loss')}`;
   return `${names(silent)} ${silent.length === 1 ? 'is' : 'are'} out; ${rest}`;
 }
 

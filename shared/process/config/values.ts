@@ -22,6 +22,9 @@ export interface About {
 /** Adds `form`, the placeholder that `--help` shows for the value, such as `DURATION`, `N` or `HOST:PORT`. */
 export interface Meta extends About {
   readonly form: string;
+  /** The bounds of a number, a size or a duration. */
+  readonly min?: number;
+  readonly max?: number;
 }
 
 /** Parses the text of a setting. On failure, `must` is an error message that starts with "must". */
@@ -78,10 +81,14 @@ export interface RangeAbout extends About {
   readonly max?: number;
 }
 
+function bounded(about: About, min: number, max: number): RangeAbout {
+  return { ...about, min, max };
+}
+
 export function integer(about: RangeAbout): Setting<number> {
   const min = about.min ?? 0;
   const max = about.max ?? Number.MAX_SAFE_INTEGER;
-  return setting('N', about, (given) => {
+  return setting('N', bounded(about, min, max), (given) => {
     const value = /^-?\d{1,16}$/.test(given) ? Number(given) : NaN;
     return value >= min && value <= max ? { value } : { must: `must be a whole number from ${min} to ${max}` };
   });
@@ -106,7 +113,7 @@ export function yesNo(about: About): Setting<boolean> {
 export function duration(about: RangeAbout): Setting<number> {
   const min = about.min ?? 0;
   const max = about.max ?? 24 * 3_600_000;
-  return setting('DURATION', about, (given) => {
+  return setting('DURATION', bounded(about, min, max), (given) => {
     const value = readDuration(given);
     if (value !== undefined && value >= min && value <= max) return { value };
     return { must: `must be a duration such as 100ms, 5s or 2m, from ${durationText(min)} to ${durationText(max)}` };
@@ -117,7 +124,7 @@ export function duration(about: RangeAbout): Setting<number> {
 export function size(about: RangeAbout): Setting<number> {
   const min = about.min ?? 0;
   const max = about.max ?? 1024 ** 5;
-  return setting('SIZE', about, (given) => {
+  return setting('SIZE', bounded(about, min, max), (given) => {
     const value = readSize(given);
     if (value !== undefined && value >= min && value <= max) return { value };
     const examples = min > 512 * 1024 ? '64MiB or 2GiB' : '512KiB or 64MiB';
