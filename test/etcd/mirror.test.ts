@@ -117,9 +117,9 @@ test('after a broken connection it goes on where it was', async () => {
 test('a watch that is denied is tried once more, since etcd 3.4 says so of a token that has ended', async () => {
   const running = await follow();
   const denied = endedWatchError('rpc error: code = PermissionDenied desc = etcdserver: permission denied');
-  const heard = jest.spyOn(StoreClient.prototype, 'heard');
+  const checkStore = jest.spyOn(StoreClient.prototype, 'checkStore');
   let denials = 1;
-  heard.mockImplementation((_connection, answer) => {
+  checkStore.mockImplementation((_connection, answer) => {
     if ((answer as { created?: boolean }).created === true && denials-- > 0) throw denied;
   });
   cut();
@@ -204,7 +204,7 @@ test('a lease whose holder was killed holds up the switch only until half of its
 
 test('a value that is too large holds up the switch until it is replaced', async () => {
   // No store of Synod takes such a value, so it is put into the answers of the source.
-  jest.spyOn(StoreClient.prototype, 'heard').mockImplementation((_connection, answer) => {
+  jest.spyOn(StoreClient.prototype, 'checkStore').mockImplementation((_connection, answer) => {
     for (const { kv: changed } of (answer as Partial<WatchResponse>).events ?? [])
       if (changed?.version === 1n) changed.value = new Uint8Array(1_600_000);
   });
