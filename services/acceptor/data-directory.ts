@@ -72,7 +72,7 @@ export async function openDataDirectory(
   const isChanged = state.history.length > 0;
   // After a kill the file may not be durable yet, and the disk identity is marked and journals are deleted because of
   // it.
-  if (isChanged) await disk.syncFolder();
+  if (isChanged) await disk.syncDirectory();
   // R17: a disk that knows a later configuration does not ask what the settings say of the first.
   const { configuration } = (isChanged ? await readDiskIdentity(disk) : undefined) ?? options;
   const owner = { cluster, configuration, role: 'acceptor', id };

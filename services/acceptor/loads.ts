@@ -136,7 +136,7 @@ class Reading {
     const from = Math.max(record.first, load.from);
     const to = Math.min(record.first + record.batch.count, load.to);
     // A view would keep all that was read with it, which no limit counts.
-    const batch = record.batch.slice(from - record.first, to - record.first).kept();
+    const batch = record.batch.slice(from - record.first, to - record.first).detached();
     this.#votes.set(from, to, { ballot: record.ballot, batch });
   }
 

@@ -69,16 +69,17 @@ export class JournalSpace implements Space {
   }
 
   /** A log may keep four times what is left of the shared part: one alone gets 45 % of the journal, the next 9 %, and so on. */
-  isOverQuota(log: LogRecord, { totals: { kept } }: AcceptorState): boolean {
+  isOverQuota(log: LogRecord, { totals: { liveWeight } }: AcceptorState): boolean {
     const { journalBytes } = this.limits;
     if (this.#isRelief(log)) return false;
-    if (kept > journalBytes * CROWDED && log.floor === 0 && !log.name.startsWith(RESERVED_LOG_PREFIX)) return true;
-    return log.index.weight > Math.max(journalBytes * LEAST, 4 * (journalBytes * SHARED - kept));
+    if (liveWeight > journalBytes * CROWDED && log.floor === 0 && !log.name.startsWith(RESERVED_LOG_PREFIX))
+      return true;
+    return log.index.weight > Math.max(journalBytes * LEAST, 4 * (journalBytes * SHARED - liveWeight));
   }
 
   /** Whether the logs keep all of the shared part. */
   isTight({ totals }: AcceptorState): boolean {
-    return totals.kept > this.limits.journalBytes * SHARED;
+    return totals.liveWeight > this.limits.journalBytes * SHARED;
   }
 
   #isRelief({ name, index }: LogRecord): boolean {

@@ -44,8 +44,8 @@ export function createAdmission(sessions: Sessions): Admission {
       if (entry.kind !== 'command') return NEW;
       const { client, session, sequence, acknowledged, payload, request } = entry;
       const known = sessions.lookup(client, session, sequence, acknowledged, payload, request);
-      if (known.kind === 'taken') return { ...known, refused: takenOf(session, sequence, known.slot) };
-      if (known.kind === 'id-taken') return { kind: 'taken', slot: known.slot, refused: idTakenOf(known.slot) };
+      if (known.kind === 'taken') return { ...known, refused: sequenceReused(session, sequence, known.slot) };
+      if (known.kind === 'id-taken') return { kind: 'taken', slot: known.slot, refused: requestIdReused(known.slot) };
       if (known.kind !== 'refused') return known;
       const refused = refusalOf(known.reason, session, sequence);
       if (known.reason === 'too-many-request-ids')
@@ -73,7 +73,7 @@ export function createAdmission(sessions: Sessions): Admission {
 }
 
 /** Certain whatever was sent before: a number has one effect, and it was that of another value. */
-function takenOf(session: number, sequence: number, slot: number): Refused {
+function sequenceReused(session: number, sequence: number, slot: number): Refused {
   const message =
     `sequence number ${sequence} of session ${session} was used for another value, which is in slot ${slot}. ` +
     'Two clients use one client id, as after a fork or in a copied machine; open a session under a new random id and propose there';
@@ -87,7 +87,7 @@ function takenOf(session: number, sequence: number, slot: number): Refused {
   };
 }
 
-function idTakenOf(slot: number): Refused {
+function requestIdReused(slot: number): Refused {
   const { code, message, reason } = reusedIdError(slot);
   return { kind: 'refused', code, message, outcome: 'none', reason, leader: undefined };
 }

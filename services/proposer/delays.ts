@@ -83,7 +83,7 @@ class Stopwatch<Request> {
    * A member has answered something. A request is done once `isEnough` have answered it: one slow acceptor delays no
    * round.
    */
-  heard(
+  onResponse(
     member: number,
     answers: (request: Request) => boolean,
     isEnough: (members: number) => boolean,
@@ -104,7 +104,7 @@ class Stopwatch<Request> {
 
 interface Peer {
   readonly incarnation: string;
-  heardAt: number;
+  heartbeatAt: number;
   readonly silence: Limit;
   /** By their ids. */
   readonly forwards: Stopwatch<number>;
@@ -138,7 +138,7 @@ export class Delays {
   }
 
   fromAcceptor(acceptor: number, message: FromAcceptor, quorum: QuorumSystem, now: number): void {
-    this.#acceptors.heard(
+    this.#acceptors.onResponse(
       acceptor,
       ({ log, ballot, first }) => log === message.log && sameBallot(ballot, message.ballot) && covers(message, first),
       quorum.isPhase2,
@@ -154,16 +154,16 @@ export class Delays {
     const peer = this.#peers.get(id);
     // A leader that only refuses is not slow, but stuck.
     if (message.kind === 'forwarded' && message.answer.kind === 'chosen')
-      peer?.forwards.heard(0, (sent) => sent === message.id, Boolean, now);
+      peer?.forwards.onResponse(0, (sent) => sent === message.id, Boolean, now);
     if (message.kind !== 'heartbeat') return;
     const { incarnation } = message;
     if (peer?.incarnation === incarnation) {
-      peer.silence.measured(Math.max(0, now - peer.heardAt - this.#timing.heartbeatMs));
-      peer.heardAt = now;
+      peer.silence.measured(Math.max(0, now - peer.heartbeatAt - this.#timing.heartbeatMs));
+      peer.heartbeatAt = now;
       return;
     }
     const silence = new Limit({ ...this.#timing, roundMs: this.#silenceMs });
-    this.#peers.set(id, { incarnation, heardAt: now, silence, forwards: new Stopwatch(this.#timing) });
+    this.#peers.set(id, { incarnation, heartbeatAt: now, silence, forwards: new Stopwatch(this.#timing) });
   }
 
   /** To be called at least as often as heartbeats are sent. */
@@ -172,7 +172,7 @@ export class Delays {
     let roundMs = this.#acceptors.limit.slackMs;
     let silenceMs = 0;
     const pausedMs = this.#pausedMs(now);
-    for (const { silence, forwards, heardAt } of this.#peers.values()) {
+    for (const { silence, forwards, heartbeatAt: heardAt } of this.#peers.values()) {
       silence.tick(now);
       forwards.limit.tick(now);
       if (now - heardAt > 2 * silence.ms + pausedMs) continue;

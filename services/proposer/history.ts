@@ -32,7 +32,10 @@ export interface HistoryOptions {
 }
 
 /** The records of entries that ended alike, without what is cheaper to convert when somebody reads them. */
-interface Kept extends Omit<ProposalRecord, 'kind' | 'client' | 'session' | 'sequence' | 'ballot' | 'atMs' | 'number'> {
+interface StoredRange extends Omit<
+  ProposalRecord,
+  'kind' | 'client' | 'session' | 'sequence' | 'ballot' | 'atMs' | 'number'
+> {
   readonly ballot: Ballot | undefined;
   /** By the steady clock. */
   readonly endedAt: number;
@@ -50,12 +53,12 @@ const KINDS = {
   unknown: EntryKind.ENTRY_KIND_UNSPECIFIED,
 } as const;
 /** How many records one request may look at; the next page continues from there (R14). */
-const LOOKED_AT_MAX = 20_000;
+const SCANNED_MAX = 20_000;
 
 export class History {
   readonly #options: HistoryOptions;
   /** A ring: each record is at its number, modulo the capacity. */
-  readonly #ring: (Kept | undefined)[];
+  readonly #ring: (StoredRange | undefined)[];
   /** At the place of a `last` record, the beginning of the proposal's first entry, which contains the id. */
   readonly #heads: Uint8Array;
   /** One for each way in which a proposal has ended. There are few. */
@@ -64,14 +67,14 @@ export class History {
 
   constructor(options: HistoryOptions) {
     this.#options = options;
-    this.#ring = new Array<Kept | undefined>(options.proposalsMax).fill(undefined);
+    this.#ring = new Array<StoredRange | undefined>(options.proposalsMax).fill(undefined);
     this.#heads = new Uint8Array(options.proposalsMax * ENTRY_ID_BYTES);
   }
 
   /** Adds a proposal that has ended. */
   add(proposal: Proposal, given: Answer): void {
     eachRange(
-      proposal.isDecree ? toldToDecree(proposal, given) : given,
+      proposal.isDecree ? answerForDecree(proposal, given) : given,
       proposal.entries.count,
       (answer, at, count) => {
         this.#add(proposal, answer, at, count);
@@ -97,7 +100,7 @@ export class History {
     const otherSlot = lastSlot + offset === chosen?.slot ? earlierSlot : lastSlot;
     this.#ended += length;
     if (proposalsMax === 0) return;
-    this.#keep(entry, {
+    this.#store(entry, {
       log,
       protocol,
       end,
@@ -120,20 +123,20 @@ export class History {
     });
   }
 
-  #keep(entry: Uint8Array, kept: Kept): void {
+  #store(entry: Uint8Array, stored: StoredRange): void {
     const ring = this.#ring;
-    for (let number = kept.first; number <= kept.last; number++) ring[number % ring.length] = kept;
-    const at = kept.last % ring.length;
+    for (let number = stored.first; number <= stored.last; number++) ring[number % ring.length] = stored;
+    const at = stored.last % ring.length;
     // Byte by byte: a view for each proposal would cost more than the rest of its record.
     for (let i = 0; i < ENTRY_ID_BYTES; i++) this.#heads[at * ENTRY_ID_BYTES + i] = entry[i] ?? 0;
   }
 
-  get #kept(): number {
+  get #storedCount(): number {
     return Math.min(this.#ended, this.#ring.length);
   }
 
   get #oldest(): number {
-    return this.#ended - this.#kept + 1;
+    return this.#ended - this.#storedCount + 1;
   }
 
   #countFor(name: Proposal['protocol'], answer: Answer): ProposalCount {
@@ -169,10 +172,12 @@ export class History {
     const records: ProposalRecord[] = [];
     const oldest = this.#oldest;
     let number = Math.min(this.#ended, wanted.before - 1);
-    for (let looked = 0; number >= oldest && records.length < wanted.limit && looked < LOOKED_AT_MAX; looked++) {
-      const kept = this.#ring[number % this.#ring.length];
-      const id = kept !== undefined && isAt(kept, number - kept.first, wanted) ? this.#idOf(number, kept) : undefined;
-      if (kept !== undefined && id !== undefined && isWanted(id, wanted)) records.push(this.#record(number, kept, id));
+    for (let looked = 0; number >= oldest && records.length < wanted.limit && looked < SCANNED_MAX; looked++) {
+      const stored = this.#ring[number % this.#ring.length];
+      const id =
+        stored !== undefined && isAt(stored, number - stored.first, wanted) ? this.#idOf(number, stored) : undefined;
+      if (stored !== undefined && id !== undefined && isWanted(id, wanted))
+        records.push(this.#record(number, stored, id));
       number--;
     }
     return {
@@ -180,25 +185,25 @@ export class History {
       nextBefore: number < oldest ? undefined : number + 1,
       counts: this.counts(),
       ended: this.#ended,
-      kept: this.#kept,
+      kept: this.#storedCount,
       keptMax: this.#options.proposalsMax,
     };
   }
 
-  #idOf(number: number, { first, last, offset }: Kept): EntryId {
+  #idOf(number: number, { first, last, offset }: StoredRange): EntryId {
     const at = (last % this.#ring.length) * ENTRY_ID_BYTES;
     const id = readEntryId(this.#heads.subarray(at, at + ENTRY_ID_BYTES));
     return { ...id, sequence: id.sequence + offset + number - first };
   }
 
-  #record(number: number, kept: Kept, id: EntryId): ProposalRecord {
-    const { ballot, endedAt, first, last: _last, offset: _offset, ...record } = kept;
+  #record(number: number, stored: StoredRange, id: EntryId): ProposalRecord {
+    const { ballot, endedAt, first, last: _last, offset: _offset, ...record } = stored;
     const { wallNow, steadyNow } = this.#options;
     return {
       ...record,
       number,
-      slot: plus(kept.slot, number - first),
-      otherSlot: plus(kept.otherSlot, number - first),
+      slot: plus(stored.slot, number - first),
+      otherSlot: plus(stored.otherSlot, number - first),
       kind: KINDS[id.kind],
       client: id.client === '' ? NOTHING : bytesOf(id.client, ID_BYTES, 'client'),
       session: id.session,
@@ -210,7 +215,7 @@ export class History {
   }
 }
 
-function toldToDecree({ log, cameAsRetry }: Proposal, answer: Answer): Answer {
+function answerForDecree({ log, cameAsRetry }: Proposal, answer: Answer): Answer {
   return answer.kind === 'chosen' && decreeIn(answer.entry) === undefined ? noDecree(log, cameAsRetry) : answer;
 }
 
@@ -218,9 +223,9 @@ function plus(slot: number | undefined, at: number): number | undefined {
   return slot === undefined ? undefined : slot + at;
 }
 
-function isAt(kept: Kept, at: number, { log, slot }: Pick<HistoryDemand, 'log' | 'slot'>): boolean {
-  if (log !== undefined && kept.log !== log) return false;
-  return slot === undefined || kept.slot === slot - at || kept.otherSlot === slot - at;
+function isAt(stored: StoredRange, at: number, { log, slot }: Pick<HistoryDemand, 'log' | 'slot'>): boolean {
+  if (log !== undefined && stored.log !== log) return false;
+  return slot === undefined || stored.slot === slot - at || stored.otherSlot === slot - at;
 }
 
 function isWanted(id: EntryId, wanted: Omit<HistoryDemand, 'header'>): boolean {

@@ -96,7 +96,7 @@ export class Intake {
   }
 
   /** How many of the payloads from `from` on can be one proposal: they fit into an Accept, and all are taken or none. */
-  together(log: string, payloads: readonly Uint8Array[], from: number): number {
+  countForProposal(log: string, payloads: readonly Uint8Array[], from: number): number {
     const room = this.#roomFor(log);
     const most = Math.min(payloads.length - from, LIMITS.batchValuesMax, room > 0 ? room : Infinity);
     for (let count = 0, bytes = 0; count < most; count++) {
@@ -175,11 +175,11 @@ export class Intake {
   /** To be called regularly. A log that has answered nothing for `stuckMs` no longer holds up the others. */
   tick(stuckMs: number): void {
     const now = this.#ports.clock.now();
-    for (const pending of this.#window.withdraw((each) => isHopeless(each, now) || isAbandoned(each))) {
+    for (const pending of this.#window.withdraw((each) => isNearDeadline(each, now) || isAbandoned(each))) {
       const message = `not proposed within ${Math.round(pending.demand.timeoutMs)} ms: it waited behind proposals that are not chosen yet; send less at once, allow more time, or see synodctl status`;
       this.#refuse(pending, refused('DEADLINE_EXCEEDED', message));
     }
-    this.#window.forgiveAfter(stuckMs);
+    this.#window.unchargeStuck(stuckMs);
     // In a log that does not go on, a caller that has gone would hold its memory for up to 24 days.
     for (const pending of this.#long) {
       if (!isAbandoned(pending)) continue;
@@ -230,7 +230,7 @@ export class Intake {
  * A proposal does not start in the last quarter of its time. Under overload all would start just before their
  * deadlines, and end with an unknown outcome instead of being chosen or refused.
  */
-function isHopeless({ deadline, demand }: Pending, now: number): boolean {
+function isNearDeadline({ deadline, demand }: Pending, now: number): boolean {
   return deadline - now <= demand.timeoutMs / 4;
 }
 

@@ -44,7 +44,7 @@ const LOGS_MAX = 10_000;
 /** How often a proposal may meet an expired session before it is refused. */
 const TRIES_MAX = 3;
 /** Values that go on together have the earliest of their deadlines, each within so much of the first. Milliseconds. */
-const DEADLINES_APART_MS = 20;
+const DEADLINE_SPREAD_MS = 20;
 
 interface Job {
   readonly payload: Uint8Array;
@@ -200,7 +200,7 @@ class OwnSession {
     for (const jobs of groups) {
       const payloads = jobs.map(({ payload }) => payload);
       for (let from = 0, to = 0; from < jobs.length; from = to) {
-        to += this.#ports.intake.together(this.#log, payloads, from);
+        to += this.#ports.intake.countForProposal(this.#log, payloads, from);
         this.#send(this.#state.number, jobs.slice(from, to), payloads.slice(from, to));
       }
     }
@@ -261,7 +261,7 @@ class OwnSession {
 
 function mayJoin(first: Job, job: Job): boolean {
   const isClose =
-    job.deadline <= first.deadline + DEADLINES_APART_MS && first.deadline <= job.deadline + DEADLINES_APART_MS;
+    job.deadline <= first.deadline + DEADLINE_SPREAD_MS && first.deadline <= job.deadline + DEADLINE_SPREAD_MS;
   return isClose && (first.tag === undefined) === (job.tag === undefined) && isPlain(first) && isPlain(job);
 }
 

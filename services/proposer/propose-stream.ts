@@ -56,7 +56,7 @@ interface Session {
 type State =
   | { readonly kind: 'new' }
   /** Proposals that arrive before the session is open wait for it; without a session, the stream has closed. */
-  | { readonly kind: 'opening'; readonly held: ((session: Session | undefined) => void)[] }
+  | { readonly kind: 'opening'; readonly deferred: ((session: Session | undefined) => void)[] }
   | ({ readonly kind: 'open' } & Session)
   | { readonly kind: 'closed' };
 
@@ -74,7 +74,7 @@ export class ProposeStream implements Listener<ProposeStreamRequest> {
   #answers: Answered[] = [];
   #progress: WireProgress[] = [];
   /** The client has been told that some progress is missing. */
-  #saysUntold = false;
+  #hasReportedDrop = false;
   #unanswered = 0;
   #hasEnded = false;
 
@@ -110,7 +110,7 @@ export class ProposeStream implements Listener<ProposeStreamRequest> {
         if (session === undefined) resolve();
         else this.#propose(session, demands, resolve);
       };
-      if (this.#state.kind === 'opening') this.#state.held.push(propose);
+      if (this.#state.kind === 'opening') this.#state.deferred.push(propose);
       else propose(this.#state.kind === 'open' ? this.#state : undefined);
     });
   }
@@ -135,7 +135,7 @@ export class ProposeStream implements Listener<ProposeStreamRequest> {
     this.#log = log;
     if (hello.header.role === 'learner') this.#awaitedBy = learnerBit(hello.header.id);
     if (session !== undefined) return this.#welcome({ log, client, session }, key);
-    this.#state = { kind: 'opening', held: [] };
+    this.#state = { kind: 'opening', deferred: [] };
     new Propose(this.#node, this.#ports)
       .open(log, client, this.#stream, timeoutMs, 'multi', message.hello.ordered)
       .then(
@@ -160,9 +160,9 @@ export class ProposeStream implements Listener<ProposeStreamRequest> {
   }
 
   #enter(state: State): void {
-    const held = this.#state.kind === 'opening' ? this.#state.held : [];
+    const deferred = this.#state.kind === 'opening' ? this.#state.deferred : [];
     this.#state = state;
-    for (const propose of held) propose(state.kind === 'open' ? state : undefined);
+    for (const propose of deferred) propose(state.kind === 'open' ? state : undefined);
   }
 
   /** Undefined if the proposals are refused. */
@@ -205,7 +205,7 @@ export class ProposeStream implements Listener<ProposeStreamRequest> {
     for (const { payloads, firstSequence, acknowledged, retry, progress, tags } of demands)
       for (let from = 0; from < payloads.length;) {
         const sequence = firstSequence + from;
-        const count = progress ? 1 : intake.together(log, payloads, from);
+        const count = progress ? 1 : intake.countForProposal(log, payloads, from);
         const [place, part] = [{ client, session, sequence, acknowledged }, payloads.slice(from, from + count)];
         const entries =
           tags !== undefined
@@ -238,8 +238,8 @@ export class ProposeStream implements Listener<ProposeStreamRequest> {
   #onProgress(sequence: number, progress: Progress): void {
     const { acceptorAt } = this.#ports;
     const isBehind = this.#stream.unsentBytes > PROGRESS_BYTES_MAX;
-    if (isBehind && this.#saysUntold) return;
-    this.#saysUntold ||= isBehind;
+    if (isBehind && this.#hasReportedDrop) return;
+    this.#hasReportedDrop ||= isBehind;
     this.#flushAfterTurn();
     this.#progress.push(
       isBehind ? writeProgress({ kind: 'untold' }, acceptorAt) : writeProgress(progress, acceptorAt, sequence),

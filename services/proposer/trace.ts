@@ -9,7 +9,7 @@ import type { Proposal, ProposerEffect } from '../../shared/paxos/proposer/conte
 import type { ProposalId, TraceMember } from '../../shared/wire/codec/trace.ts';
 import { answerDraft, recordMessage } from '../../shared/trace/messages.ts';
 import { isOpening } from '../../shared/machine/entry.ts';
-import { proposalOf } from '../../shared/trace/proposal-match.ts';
+import { decodeProposalId } from '../../shared/trace/proposal-match.ts';
 import { ACCEPTORS, acceptorAt, proposer, recordNote } from '../../shared/trace/role-trace.ts';
 import type { MachineTrace } from '../../shared/trace/role-trace.ts';
 import type { TraceDraft, Tracer } from '../../shared/trace/tracer.ts';
@@ -71,12 +71,15 @@ export class ProposerTrace implements MachineTrace<ProposerEvent, ProposerEffect
     const { recent } = this.tracer;
     eachRange(whole, entries.count, (answer, at, count) => {
       if (answer.kind === 'chosen')
-        recent.answer({ kind: 'answered', log, first: answer.slot, count, word: 'chosen', peer, isDeed: true }, since);
+        recent.answer(
+          { kind: 'answered', log, first: answer.slot, count, word: 'chosen', peer, isRoleStep: true },
+          since,
+        );
       // The refusal of a forwarded proposal is told by the proposer that the client asked.
       else if (via === undefined) {
         const { client, session, sequence } = readEntryId(entries.first);
         const proposal = client === '' ? undefined : { client, session, sequence: sequence + at };
-        recent.deed({ ...answerDraft(answer), kind: 'answered', log, count, proposal, isDeed: true }, since);
+        recent.addStep({ ...answerDraft(answer), kind: 'answered', log, count, proposal, isRoleStep: true }, since);
       }
     });
   }
@@ -100,7 +103,7 @@ export class ProposerTrace implements MachineTrace<ProposerEvent, ProposerEffect
 
   /** Reading an id costs more than the rest of the event. */
   #subjectOf({ log, entries }: { log: string; entries: Batch }, protocol: Proposal['protocol'] = 'multi'): Subject {
-    const id = this.tracer.wants.ids || protocol !== 'multi' ? proposalOf(entries.first) : undefined;
+    const id = this.tracer.wants.ids || protocol !== 'multi' ? decodeProposalId(entries.first) : undefined;
     return { log, count: entries.count, id };
   }
 

@@ -96,7 +96,7 @@ export class Window<T extends Item> {
    * A log without an answer for so long is stuck, and what it has started is no longer in the streams. Others take its
    * part. Idle logs are forgotten here, and not between two of their items.
    */
-  forgiveAfter(ms: number): void {
+  unchargeStuck(ms: number): void {
     const now = this.#now();
     for (const lane of this.#lanes.values()) {
       if (now - lane.progressAt >= ms) this.#charge(lane, 0);

@@ -89,7 +89,7 @@ export class Batch {
   }
 
   /** The same values, for keeping: copied if they are a small part of a frame, all of which a view would keep. */
-  kept(): Batch {
+  detached(): Batch {
     const { bytes } = this;
     const isMost = bytes.length > INLINE_BYTES_MAX && 2 * bytes.length >= bytes.buffer.byteLength;
     return isMost ? this : new Batch(this.count, copyOf(bytes));

@@ -8,12 +8,12 @@ export interface Disk {
   list(): Promise<string[]>;
   /** Opens a file. `read` can only read; `write` also writes; `create` also makes an empty file where there is none. */
   open(name: string, mode: OpenMode): Promise<DiskFile>;
-  /** Renames a file and replaces any file with the new name. Durable only after `syncFolder`. */
+  /** Renames a file and replaces any file with the new name. Durable only after `syncDirectory`. */
   rename(from: string, to: string): Promise<void>;
-  /** Removes the name. A file that is open stays readable until it is closed. Durable only after `syncFolder`. */
+  /** Removes the name. A file that is open stays readable until it is closed. Durable only after `syncDirectory`. */
   remove(name: string): Promise<void>;
   /** Makes all creations, renames and removals in the folder durable. */
-  syncFolder(): Promise<void>;
+  syncDirectory(): Promise<void>;
   /** Space that is left; undefined if the file system does not tell. Only warnings depend on it. */
   readonly freeBytes?: (() => Promise<number | undefined>) | undefined;
 }

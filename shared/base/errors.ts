@@ -61,8 +61,8 @@ export function hasReason(error: unknown, ...reasons: readonly Reason[]): boolea
 /** The text of anything that was thrown. Never throws: a user's module may throw what has no text. */
 export function messageOf(error: unknown): string {
   try {
-    const said: unknown = error instanceof Error ? error.message : error;
-    return String(said);
+    const text: unknown = error instanceof Error ? error.message : error;
+    return String(text);
   } catch {
     return 'something was thrown that has no text';
   }

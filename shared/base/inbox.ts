@@ -18,7 +18,7 @@ export interface InboxPorts {
 }
 
 /** Between two questions for the time. */
-const EVENTS_A_LOOK = 64;
+const EVENTS_PER_TIME_CHECK = 64;
 
 export class Inbox<Event, Effect> {
   readonly #machine: Machine<Event, Effect>;
@@ -80,7 +80,7 @@ export class Inbox<Event, Effect> {
       const events = this.#events;
       this.#events = [];
       for (const [at, event] of events.entries()) {
-        if (at > 0 && at % EVENTS_A_LOOK === 0 && !this.#isStopped && this.#ports.hasTime?.() === false) {
+        if (at > 0 && at % EVENTS_PER_TIME_CHECK === 0 && !this.#isStopped && this.#ports.hasTime?.() === false) {
           this.#events = events.slice(at).concat(this.#events);
           this.#schedule();
           break;

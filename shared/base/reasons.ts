@@ -110,11 +110,11 @@ export function isSpecific(reason: Reason | undefined): reason is Reason {
 }
 
 /** A specific reason as it came over the wire. One that only a later release knows counts as none. */
-export function reasonOf(name: string | undefined): Reason | undefined {
+export function parseReason(name: string | undefined): Reason | undefined {
   return name !== undefined && SENT.has(name) ? (name as SentReason) : undefined;
 }
 
 /** The reason that a member tells its caller. */
 export function reasonToSend({ code, reason }: { readonly code: Code; readonly reason?: Reason | undefined }): Reason {
-  return reasonOf(reason) ?? GENERAL_REASONS[code][0];
+  return parseReason(reason) ?? GENERAL_REASONS[code][0];
 }

@@ -8,7 +8,7 @@ import type { ClientDuplexStream } from '@grpc/grpc-js';
 import { SESSION_OVER } from '../base/errors.ts';
 import type { Outcome } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
-import { reasonOf } from '../base/reasons.ts';
+import { parseReason } from '../base/reasons.ts';
 import { isTransient } from '../base/retry.ts';
 import { clientIdOf } from '../machine/client-id.ts';
 import { realClock } from '../process/clock.ts';
@@ -469,7 +469,7 @@ export class ProposeStream {
     const error = new ClientError(codeOf(code), message, outcome, {
       address,
       leader: leader === '' ? undefined : leader,
-    }).because(reasonOf(refused.reason));
+    }).because(parseReason(refused.reason));
     // Only proposals that did not take effect in this session may be sent in another one.
     if (SESSION_OVER.has(error.code) && error.outcome === 'none' && !this.#isRenewedSession) {
       this.#proposals.eachRun(firstSequence, count, (from, length) => {

@@ -9,7 +9,7 @@ import type { Clock } from '../base/clock.ts';
 import { LIMITS } from '../base/limits.ts';
 import type { Log } from '../base/log.ts';
 import { isUsersLog } from '../trace/recent.ts';
-import type { Kept } from '../trace/recent.ts';
+import type { RecentStep } from '../trace/recent.ts';
 import { noteDraft } from '../trace/role-trace.ts';
 import { Tracer, eventOf } from '../trace/tracer.ts';
 import type { TraceQueue } from '../trace/tracer.ts';
@@ -98,9 +98,9 @@ export class Tracing {
     const waiting = [...recent.waiting()]
       .filter(({ log }) => isUsersLog(log))
       .sort((a, b) => a.since - b.since)
-      .map(({ log, count, since }): Kept => ({
+      .map(({ log, count, since }): RecentStep => ({
         number: 0,
-        what: { kind: 'proposed', log, count, isDeed: true },
+        what: { kind: 'proposed', log, count, isRoleStep: true },
         atMs,
         ms: atMs - since,
       }));
@@ -153,12 +153,12 @@ function writeSteps(all: readonly Kept[], bytesMax: number): TraceStep[] {
   const steps: TraceStep[] = [];
   let bytes = 0;
   for (const { number, what, atMs, ms } of all) {
-    const draft = 'isDeed' in what ? what : noteDraft(what);
+    const draft = 'isRoleStep' in what ? what : noteDraft(what);
     if (draft === undefined) continue;
     const event = writeTraceEvent(eventOf(draft, number, atMs));
     bytes += STEP_BYTES + Buffer.byteLength(event.log) + Buffer.byteLength(event.why);
     if (bytes > bytesMax) break;
-    const { revision = 0, revisions = 0 } = 'isDeed' in what ? what : {};
+    const { revision = 0, revisions = 0 } = 'isRoleStep' in what ? what : {};
     steps.push({ event, tookUs: Math.max(0, Math.round(ms * 1_000)), revision, revisions });
   }
   return steps;

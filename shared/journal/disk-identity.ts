@@ -4,7 +4,7 @@
  */
 import { crc32 } from 'node:zlib';
 import { SynodError } from '../base/errors.ts';
-import { isNoMatter } from '../base/no-matter.ts';
+import { isSystemFile } from '../base/system-files.ts';
 import { decodeText } from '../base/text.ts';
 import { REPLACE_DISK } from '../membership/refusals.ts';
 import { diskErrorCode, isShortage } from '../base/disk.ts';
@@ -171,7 +171,7 @@ export function lostIdentityError(): SynodError {
 }
 
 function refuseUsed(names: readonly string[], role: string): void {
-  const other = names.find((name) => !isNoMatter(name) && !BEFORE_IDENTITY.test(name));
+  const other = names.find((name) => !isSystemFile(name) && !BEFORE_IDENTITY.test(name));
   if (other !== undefined)
     throw new SynodError(
       'FAILED_PRECONDITION',

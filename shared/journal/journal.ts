@@ -522,7 +522,7 @@ export class SegmentedJournal implements Journal {
     const stays = mayStay && (await this.#renames(segment.name, name));
     if (!stays) await this.#disk.remove(segment.name);
     // One at a time, so that a crash leaves no gap in the middle, and no segment that is partly overwritten.
-    await this.#disk.syncFolder();
+    await this.#disk.syncDirectory();
     await dropSegment(segment);
     if (stays) this.#reusable = name;
   }

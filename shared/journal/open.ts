@@ -114,7 +114,7 @@ async function goOn(disk: Disk, options: JournalOptions, scanned: Scanned): Prom
     if (segment.number >= end.oldest) continue;
     await segment.file.close();
     await disk.remove(segment.name);
-    await disk.syncFolder();
+    await disk.syncDirectory();
   }
   const headBytes = heads.reduce((sum, head) => sum + head.length, 0);
   return { journal: new SegmentedJournal(disk, options, tail, headBytes), heads, verdict };

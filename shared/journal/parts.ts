@@ -23,7 +23,7 @@ export function partOf(disk: Disk, number: number): Disk {
     open: (name, mode) => disk.open(prefix + name, mode),
     rename: (from, to) => disk.rename(prefix + from, prefix + to),
     remove: (name) => disk.remove(prefix + name),
-    syncFolder: () => disk.syncFolder(),
+    syncDirectory: () => disk.syncDirectory(),
   };
 }
 
@@ -73,7 +73,7 @@ export function withFileNames(text: string, number: number): string {
 export async function removeBlanks(disk: Disk): Promise<void> {
   for (const name of await disk.list())
     if (isTemporary(name.replace(/^configuration-\d+\./, ''))) await disk.remove(name);
-  await disk.syncFolder();
+  await disk.syncDirectory();
 }
 
 /** Deletes the files of a configuration. Its segments go last, so that `journalsOn` finds what a crash has left. */
@@ -82,5 +82,5 @@ export async function removePart(disk: Disk, number: number): Promise<void> {
   const names = await part.list();
   const others = names.filter((name) => isTemporary(name) || name === 'roster' || name === 'roster.new');
   for (const name of [...others, ...names.filter((each) => segmentNumber(each) !== undefined)]) await part.remove(name);
-  await part.syncFolder();
+  await part.syncDirectory();
 }

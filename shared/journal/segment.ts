@@ -175,7 +175,7 @@ export async function beginSegment(
   await blank.file.sync();
   const name = segmentName(blank.number);
   await disk.rename(blank.name, name);
-  await disk.syncFolder();
+  await disk.syncDirectory();
   const segment: Segment = {
     name,
     number: blank.number,

@@ -53,7 +53,7 @@ export async function writeSmallFile(disk: Disk, name: string, record: Uint8Arra
 export async function replaceFile(disk: Disk, draft: string, name: string, bytes: Uint8Array): Promise<void> {
   await replaceBytes(disk, draft, bytes, true);
   await disk.rename(draft, name);
-  await disk.syncFolder();
+  await disk.syncDirectory();
 }
 
 /**

@@ -71,7 +71,7 @@ const REASON_BYTES_MAX = 4_096;
 export async function markRefused(disk: Disk, reason: string): Promise<void> {
   const file = await disk.open(REFUSED, 'create');
   try {
-    await disk.syncFolder();
+    await disk.syncDirectory();
     await file.write(0, Buffer.from(reason));
     await file.sync();
   } finally {

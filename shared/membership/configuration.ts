@@ -166,8 +166,8 @@ export function holdBothQuorums(
 }
 
 /** Whether a proposer or a learner goes on in a configuration that an acceptor names: it never goes back. `known`: undefined for the first. */
-export function isNewer(told: Configuration, known: Configuration | undefined): boolean {
-  return told.number > (known?.number ?? 1);
+export function isNewer(reported: Configuration, known: Configuration | undefined): boolean {
+  return reported.number > (known?.number ?? 1);
 }
 
 /** Whether both follow the same configuration, and have the same members and quorum system. */

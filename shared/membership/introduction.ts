@@ -55,11 +55,11 @@ export interface IntroductionAnswer {
  * The record stays if the start is earlier, if it has the same number but another nonce, or if it is later but its disk holds less than
  * was reported before: the record is the evidence against that start and must be kept (R5).
  */
-export function remember(before: Remembered | undefined, told: Remembered): Remembered {
-  const { start, draw, position } = told;
+export function remember(before: Remembered | undefined, reported: Remembered): Remembered {
+  const { start, draw, position } = reported;
   const record = { start, draw, position };
   if (before === undefined) return record;
-  if (sameStart(before, told)) return position > before.position ? record : before;
+  if (sameStart(before, reported)) return position > before.position ? record : before;
   if (start <= before.start || position < before.position) return before;
   return record;
 }

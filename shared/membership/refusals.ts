@@ -17,8 +17,8 @@ export type Refusal =
   // It waits, and may go on by itself.
   | { readonly kind: 'starting'; readonly step: string }
   | { readonly kind: 'stopping' }
-  /** `unheard`: the acceptors that are not known to have empty disks too. */
-  | { readonly kind: 'empty-disk'; readonly unheard: readonly number[] }
+  /** `unconfirmed`: the acceptors that are not known to have empty disks too. */
+  | { readonly kind: 'empty-disk'; readonly unconfirmed: readonly number[] }
   | { readonly kind: 'all-disks-empty' }
   | { readonly kind: 'too-few-learners'; readonly recorded: readonly number[]; readonly missing: readonly number[] }
   | { readonly kind: 'overtaken'; readonly learner: number; readonly theirs: number; readonly own: number }
@@ -103,7 +103,7 @@ function wordsFor(own: Own, refusal: Refusal): Words {
       return { cause: 'it is stopping' };
     case 'empty-disk':
       return {
-        cause: `its disk is empty, and acceptors ${list(refusal.unheard)} have not told it of a cluster`,
+        cause: `its disk is empty, and acceptors ${list(refusal.unconfirmed)} have not told it of a cluster`,
         advice: empty,
       };
     case 'all-disks-empty':

@@ -105,7 +105,7 @@ export type Standing =
   | { readonly kind: 'speaking' }
   | { readonly kind: 'refused'; readonly refusal: Refusal };
 
-interface Held {
+interface DeferredReply {
   readonly token: number;
   readonly asker: Introduction;
   readonly version: number;
@@ -127,13 +127,13 @@ export class RosterKeeper implements Machine<RosterEvent, RosterEffect> {
   #positionAtStart = -1;
   #position = -1;
   /** The disk had no roster when this start began. */
-  #cameBare = false;
+  #startedWithoutRoster = false;
   /** The learners that were on record when this start began, by their groups, and those that have told it their records. */
   #awaited: Set<number>[] = [];
   readonly #greeted = new Set<number>();
 
   /** Acceptors that had no roster when they last replied. */
-  readonly #bare = new Set<number>();
+  readonly #withoutRoster = new Set<number>();
   /** Acceptors that have stored the same roster, pending or complete. */
   readonly #holders = new Set<number>();
   /** Another acceptor calls the same roster complete, so all have stored it. */
@@ -147,7 +147,7 @@ export class RosterKeeper implements Machine<RosterEvent, RosterEffect> {
   readonly #witnesses = new Set<number>();
   #witnessedAt = 0;
   readonly #askAt = new Map<number, number>();
-  #held: Held[] = [];
+  #deferredReplies: DeferredReply[] = [];
   #speaking = false;
   #refused: Refusal | undefined;
 
@@ -203,7 +203,7 @@ export class RosterKeeper implements Machine<RosterEvent, RosterEffect> {
       case 'asked':
         return this.#onAsked(event.introduction, event.token, out);
       case 'asked-in-doubt':
-        this.#held.push({ token: event.token, asker: event.introduction, version: this.#version });
+        this.#deferredReplies.push({ token: event.token, asker: event.introduction, version: this.#version });
         return this.#release(out);
       case 'answered':
         return this.#onAnswered(event.from, event.answer, moment, out);
@@ -234,7 +234,7 @@ export class RosterKeeper implements Machine<RosterEvent, RosterEffect> {
     const { roster } = state;
     this.#positionAtStart = this.#position = position;
     this.#draw = Math.floor(moment.random * 2 ** 48);
-    this.#cameBare = roster.kind === 'none';
+    this.#startedWithoutRoster = roster.kind === 'none';
     this.#durable = state;
     this.#witnessedAt = moment.now;
     this.#want(withStart(state, this.#draw, position));
@@ -253,14 +253,14 @@ export class RosterKeeper implements Machine<RosterEvent, RosterEffect> {
 
   /** Another acceptor introduces itself. It always gets a reply, but its message may also end this process. */
   #onAsked(asker: Introduction, token: number, out: RosterEffect[]): void {
-    const objection = asker.acceptor === this.#own.acceptor ? this.#meetNamesake(asker) : this.#learnFrom(asker, out);
+    const objection = asker.acceptor === this.#own.acceptor ? this.#onDuplicateId(asker) : this.#learnFrom(asker, out);
     if (objection === undefined) {
       this.#rememberAsker(asker);
       // The last question to it may have come before it began.
       if (!this.#askers.has(asker.acceptor) && !this.#answered.has(asker.acceptor)) this.#askAt.delete(asker.acceptor);
       this.#askers.add(asker.acceptor);
       // R3: the reply contains only durable state, and waits for what this question has changed.
-      this.#held.push({ token, asker, version: this.#version });
+      this.#deferredReplies.push({ token, asker, version: this.#version });
       return this.#release(out);
     }
     // The other acceptor must learn of the disagreement; otherwise only one of the two would stop.
@@ -284,8 +284,8 @@ export class RosterKeeper implements Machine<RosterEvent, RosterEffect> {
     const objection = this.#learnFrom(introduction, out);
     if (objection !== undefined)
       return this.#refuse(objection, out, this.#isReplacement(introduction) ? 'empty' : undefined);
-    if (introduction.roster.kind === 'none') this.#bare.add(from);
-    else this.#bare.delete(from);
+    if (introduction.roster.kind === 'none') this.#withoutRoster.add(from);
+    else this.#withoutRoster.delete(from);
     if (remembered === undefined || !sameStart(remembered, this.#self()) || !this.#isOnRoster(introduction)) return;
     if (this.#witnesses.has(from)) return;
     if (this.#witnesses.size === 0) this.#witnessedAt = moment.now;
@@ -314,45 +314,51 @@ export class RosterKeeper implements Machine<RosterEvent, RosterEffect> {
   }
 
   /** Handles what an acceptor reports about its roster. Returns why this process must end, if it must. */
-  #learnFrom(told: Introduction, out: RosterEffect[]): Refusal | undefined {
+  #learnFrom(reported: Introduction, out: RosterEffect[]): Refusal | undefined {
     const mine = this.#state().roster;
-    const theirs = told.roster;
-    if (mine.kind === 'none') return this.#learnWithoutRoster(told);
+    const theirs = reported.roster;
+    if (mine.kind === 'none') return this.#learnWithoutRoster(reported);
     if (theirs.kind === 'none' || sameDisks(mine.disks, theirs.disks)) {
-      this.#foreigners.delete(told.acceptor);
+      this.#foreigners.delete(reported.acceptor);
       // A disk that is not on the roster is refused by its own process, which learns of the roster from the reply.
-      if (mine.disks.get(told.acceptor) !== told.disk) this.#noteForeign(told, out);
-      else if (theirs.kind !== 'none') this.#holders.add(told.acceptor);
+      if (mine.disks.get(reported.acceptor) !== reported.disk) this.#noteForeign(reported, out);
+      else if (theirs.kind !== 'none') this.#holders.add(reported.acceptor);
       if (theirs.kind === 'complete') this.#proven = true;
       return undefined;
     }
     // R5: a stored roster is never replaced. If a pending one meets another, neither can ever be stored by all.
-    if (mine.kind === 'pending') return { kind: 'rosters-differ', by: told, mine: mine.disks, theirs: theirs.disks };
+    if (mine.kind === 'pending')
+      return { kind: 'rosters-differ', by: reported, mine: mine.disks, theirs: theirs.disks };
     // A complete roster is not abandoned because of one foreign acceptor. More than half of all acceptors are no accident.
-    this.#foreigners.add(told.acceptor);
-    this.#noteForeign(told, out);
+    this.#foreigners.add(reported.acceptor);
+    this.#noteForeign(reported, out);
     if (this.#foreigners.size * 2 <= this.#own.acceptors.length) return undefined;
     return { kind: 'outnumbered', others: [...this.#foreigners], mine: mine.disks };
   }
 
-  #learnWithoutRoster(told: Introduction): Refusal | undefined {
-    const theirs = told.roster;
+  #learnWithoutRoster(reported: Introduction): Refusal | undefined {
+    const theirs = reported.roster;
     if (theirs.kind === 'none') return undefined;
     if (theirs.disks.get(this.#own.acceptor) !== this.#own.disk)
-      return { kind: 'not-on-roster', by: told.acceptor, roster: theirs.disks, isPending: theirs.kind === 'pending' };
+      return {
+        kind: 'not-on-roster',
+        by: reported.acceptor,
+        roster: theirs.disks,
+        isPending: theirs.kind === 'pending',
+      };
     if (!this.#isOfConfiguration(theirs.disks))
       return { kind: 'wrong-acceptors', roster: theirs.disks, listed: this.#own.acceptors };
     // Complete means that every disk has stored it, including this one, which must have lost it since.
     if (theirs.kind === 'complete')
-      return { kind: 'lost-roster', evidence: `acceptor ${told.acceptor} has this disk on its roster` };
+      return { kind: 'lost-roster', evidence: `acceptor ${reported.acceptor} has this disk on its roster` };
     // Init has bound this disk, and may have been cut off before it came here.
     this.#want({ ...this.#state(), roster: { kind: 'pending', disks: theirs.disks } });
-    if (theirs.disks.get(told.acceptor) === told.disk) this.#holders.add(told.acceptor);
+    if (theirs.disks.get(reported.acceptor) === reported.disk) this.#holders.add(reported.acceptor);
     return undefined;
   }
 
   /** Another process with the same acceptor id: it uses a copy of the disk, or an empty one. The later start continues. */
-  #meetNamesake(asker: Introduction): Refusal | undefined {
+  #onDuplicateId(asker: Introduction): Refusal | undefined {
     if (asker.disk !== this.#own.disk || asker.start <= this.#self().start) return undefined;
     const evidence = `says that it is start ${asker.start} of the same disk, and this is start ${this.#self().start}`;
     return { kind: 'outdated-disk', who: 'another process', evidence };
@@ -372,7 +378,7 @@ export class RosterKeeper implements Machine<RosterEvent, RosterEffect> {
     const own = { ...this.#self(), position: this.#positionAtStart };
     const isBare = this.#state().roster.kind === 'none';
     // Only starts with the roster are recorded. An earlier start had stored it, but this disk came without it.
-    const hasLostRoster = this.#cameBare && !sameStart(own, remembered);
+    const hasLostRoster = this.#startedWithoutRoster && !sameStart(own, remembered);
     const evidence = this.contradiction(own, remembered);
     const finding = isOfOtherDisk && isBare ? 'empty' : undefined;
     if (hasLostRoster)
@@ -429,19 +435,19 @@ export class RosterKeeper implements Machine<RosterEvent, RosterEffect> {
   }
 
   #release(out: RosterEffect[]): void {
-    const ready = this.#held.filter((held) => held.version <= this.#durableVersion);
-    this.#held = this.#held.filter((held) => held.version > this.#durableVersion);
-    for (const held of ready) this.#reply(held.token, held.asker, out);
+    const ready = this.#deferredReplies.filter((reply) => reply.version <= this.#durableVersion);
+    this.#deferredReplies = this.#deferredReplies.filter((reply) => reply.version > this.#durableVersion);
+    for (const reply of ready) this.#reply(reply.token, reply.asker, out);
   }
 
   #reply(token: number, asker: Introduction, out: RosterEffect[]): void {
-    const namesake = asker.acceptor === this.#own.acceptor && asker.disk === this.#own.disk;
+    const isDuplicate = asker.acceptor === this.#own.acceptor && asker.disk === this.#own.disk;
     // A record is about the disk on the roster. A disk that is not on it is refused because of the roster in this reply.
     const roster = this.#durable?.roster;
     const isOnRoster =
       roster !== undefined && roster.kind !== 'none' && roster.disks.get(asker.acceptor) === asker.disk;
     const known = isOnRoster ? this.#durable?.remembered.get(asker.acceptor) : undefined;
-    const remembered = namesake ? this.recordAt(this.#position) : known;
+    const remembered = isDuplicate ? this.recordAt(this.#position) : known;
     out.push({ kind: 'reply', token, answer: { introduction: this.#introduction(this.#position), remembered } });
   }
 
@@ -464,18 +470,18 @@ export class RosterKeeper implements Machine<RosterEvent, RosterEffect> {
     this.#version++;
   }
 
-  #isOnRoster(told: Introduction): boolean {
+  #isOnRoster(reported: Introduction): boolean {
     const mine = this.#state().roster;
-    if (mine.kind === 'none' || told.roster.kind === 'none') return false;
-    return mine.disks.get(told.acceptor) === told.disk && sameDisks(mine.disks, told.roster.disks);
+    if (mine.kind === 'none' || reported.roster.kind === 'none') return false;
+    return mine.disks.get(reported.acceptor) === reported.disk && sameDisks(mine.disks, reported.roster.disks);
   }
 
   #isOfConfiguration(disks: Disks): boolean {
     return disks.size === this.#own.acceptors.length && this.#own.acceptors.every((id) => disks.has(id));
   }
 
-  #noteForeign(told: Introduction, out: RosterEffect[]): void {
-    out.push({ kind: 'note', note: { kind: 'foreign', acceptor: told.acceptor, disk: told.disk } });
+  #noteForeign(reported: Introduction, out: RosterEffect[]): void {
+    out.push({ kind: 'note', note: { kind: 'foreign', acceptor: reported.acceptor, disk: reported.disk } });
   }
 
   #refuse(refusal: Refusal, out: RosterEffect[], finding?: Finding): void {
@@ -492,11 +498,12 @@ export class RosterKeeper implements Machine<RosterEvent, RosterEffect> {
     const starting = (step: string): Refusal => ({ kind: 'starting', step });
     if (this.#durableVersion === 0) return starting('the number of this start is being written');
     const roster = this.#state().roster.kind;
-    const unheard = this.#others.filter((id) => !(roster === 'none' ? this.#bare : this.#holders).has(id));
-    if (roster === 'none') return unheard.length === 0 ? { kind: 'all-disks-empty' } : { kind: 'empty-disk', unheard };
+    const unconfirmed = this.#others.filter((id) => !(roster === 'none' ? this.#withoutRoster : this.#holders).has(id));
+    if (roster === 'none')
+      return unconfirmed.length === 0 ? { kind: 'all-disks-empty' } : { kind: 'empty-disk', unconfirmed };
     if (roster === 'pending')
       return starting(
-        `roster pending: ${unheard.length === 0 ? 'it is being written' : `waiting until acceptors ${unheard.join(', ')} have stored it`}`,
+        `roster pending: ${unconfirmed.length === 0 ? 'it is being written' : `waiting until acceptors ${unconfirmed.join(', ')} have stored it`}`,
       );
     if (this.#witnesses.size === 0 && this.#others.length > 0)
       return starting(

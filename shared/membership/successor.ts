@@ -62,12 +62,12 @@ export function highestVote(promises: readonly Register[]): Successor | undefine
  * The state of an acceptor that hears of newer configurations. Of its journals it keeps that of the configuration before the newest. Older
  * ones are not needed: only complete acceptors vote on a successor, so a phase-2 quorum has inherited from them.
  */
-export function withNewer(state: ConfigurationState, told: readonly Configuration[]): ConfigurationState {
-  const oldest = told[0]?.number ?? Infinity;
-  const newest = told.at(-1)?.number ?? 0;
+export function withNewer(state: ConfigurationState, reported: readonly Configuration[]): ConfigurationState {
+  const oldest = reported[0]?.number ?? Infinity;
+  const newest = reported.at(-1)?.number ?? 0;
   return {
     ...state,
-    history: [...state.history.filter(({ number }) => number < oldest), ...told].slice(-HISTORY_MAX),
+    history: [...state.history.filter(({ number }) => number < oldest), ...reported].slice(-HISTORY_MAX),
     journals: state.journals.filter(({ number }) => number === newest - 1),
     register: NO_CHANGE.register,
   };

@@ -21,7 +21,7 @@ export class FetchWindow {
   /** The acceptors from which an answer can be expected, as bits. Requests to others lead on to other learners, and take no capacity. */
   #answering = 0;
   /** When each was heard last, by position. */
-  readonly #heardAt = new Map<number, number>();
+  readonly #receivedAt = new Map<number, number>();
   #largeAt = -Infinity;
 
   /** `answerMs`: a request that has no answer for so long counts as lost. */
@@ -44,9 +44,9 @@ export class FetchWindow {
     if ((acceptors & this.#answering) !== 0) this.#unanswered.set(log, { acceptors, at: now });
   }
 
-  onHeard(acceptor: number, values: Batch | undefined, now: number): void {
+  onReceived(acceptor: number, values: Batch | undefined, now: number): void {
     this.#answering |= 1 << acceptor;
-    this.#heardAt.set(acceptor, now);
+    this.#receivedAt.set(acceptor, now);
     if (values !== undefined && values.bytes.length > Math.min(LARGE.bytes, values.count * LARGE.bytesEach))
       this.#largeAt = now;
   }
@@ -70,7 +70,7 @@ export class FetchWindow {
     for (const [log, { at }] of this.#unanswered) {
       if (now - at < this.#answerMs) return;
       this.#unanswered.delete(log);
-      for (const [acceptor, heardAt] of this.#heardAt) if (heardAt <= at) this.#answering &= ~(1 << acceptor);
+      for (const [acceptor, receivedAt] of this.#receivedAt) if (receivedAt <= at) this.#answering &= ~(1 << acceptor);
     }
   }
 

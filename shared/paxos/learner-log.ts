@@ -2,7 +2,7 @@
 import { RangeMap } from '../base/range-map.ts';
 import type { LearnerOptions } from './learner-options.ts';
 import type { QuorumSystem } from './quorum/quorum.ts';
-import { isChosen, standingOf, type Tally } from './tally.ts';
+import { isChosen, describeTallies, type Tally } from './tally.ts';
 
 export interface LearnerLog {
   readonly name: string;
@@ -55,7 +55,7 @@ export function newLog(name: string, now: number): LearnerLog {
 }
 
 /** The interval between requests grows while a log makes no progress. Milliseconds. */
-export function patienceOf({ step }: LearnerLog, { gapMs, retryMs }: LearnerOptions): number {
+export function requestDelayMs({ step }: LearnerLog, { gapMs, retryMs }: LearnerOptions): number {
   return step === 0 ? gapMs : retryMs * 2 ** Math.min(6, Math.floor((step - 1) / 4));
 }
 
@@ -71,5 +71,5 @@ export function waitsFor(log: LearnerLog | undefined, quorum: QuorumSystem): str
   const slot = `slot ${log.next}`;
   if (log.next < log.floor) return `${slot} is below the floor ${log.floor}: another learner must give it`;
   const tallies = log.tallies.rangeAt(log.next)?.value ?? [];
-  return `${slot} ${standingOf(tallies, quorum)}`;
+  return `${slot} ${describeTallies(tallies, quorum)}`;
 }

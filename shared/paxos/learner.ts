@@ -11,7 +11,7 @@ import { FetchWindow } from './fetches.ts';
 import { requestsFor } from './gap.ts';
 import { identityOfOne } from './identity.ts';
 import { logOf, type LearnerEffect, type LearnerEvent } from './learner-events.ts';
-import { newLog, patienceOf, waitsFor, type LearnerLog, type LearnerLogStatus } from './learner-log.ts';
+import { newLog, requestDelayMs, waitsFor, type LearnerLog, type LearnerLogStatus } from './learner-log.ts';
 import { LEARNER_DEFAULTS, type LearnerOptions } from './learner-options.ts';
 import type { ChosenAt, Fetched, ToLearner, Votes } from './messages.ts';
 import type { QuorumSystem } from './quorum/quorum.ts';
@@ -21,7 +21,7 @@ import { assertOneChosen, bytesOf, differ, everybody, isChosen, type Tally } fro
 /** What a range of tallies counts for without its value. It takes less, but of the heap, which is scarcer than the memory of values. */
 const TALLY_BYTES = 1024;
 /** R14: a tick looks at so many logs that are behind. */
-const LOOKED_AT_MAX = 2_000;
+const LOGS_PER_TICK_MAX = 2_000;
 
 export class Learner implements Machine<LearnerEvent, LearnerEffect> {
   #quorum: QuorumSystem;
@@ -35,7 +35,7 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
   readonly #wanted = new Set<LearnerLog>();
   #fetches: FetchWindow;
   /** The memory of the tallies of all logs. */
-  #heldBytes = 0;
+  #tallyBytes = 0;
   #out: LearnerEffect[] = [];
   #now = 0;
   /** The acceptor that is asked for values. Rotates if that does not help. */
@@ -84,10 +84,10 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
   #measure(log: LearnerLog): void {
     const memory = log.bytes + TALLY_BYTES * log.tallies.size;
     const hasGrown = memory > log.memory;
-    this.#heldBytes += memory - log.memory;
+    this.#tallyBytes += memory - log.memory;
     log.memory = memory;
     // One log alone keeps its votes, so that a value of any size can be learned.
-    if (hasGrown && this.#heldBytes - memory > 2 * this.#options.heldBytes) this.#forgetVotes(log);
+    if (hasGrown && this.#tallyBytes - memory > 2 * this.#options.heldBytes) this.#forgetVotes(log);
   }
 
   #forget(name: string): void {
@@ -109,11 +109,11 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
 
   /** A stopped log counts no votes and asks for nothing. But acceptors do not say again how far it reaches when it goes on. */
   #noteForStopped(message: ToLearner): void {
-    this.#behind.delete(this.#onNamed(message));
+    this.#behind.delete(this.#updateExtent(message));
   }
 
   #forgetVotes(log: LearnerLog): void {
-    this.#heldBytes -= log.memory;
+    this.#tallyBytes -= log.memory;
     log.bytes = log.memory = 0;
     log.tallies.clear();
   }
@@ -131,14 +131,14 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
       case 'chosen':
         return this.#onChosen(event.log, event.first, event.batch, event.ballot);
       case 'known':
-        return this.#reach(this.#log(event.log), event.next - 1);
+        return this.#raiseHead(this.#log(event.log), event.next - 1);
       case 'applied':
         return this.#onApplied(event.log, event.next);
       case 'replaced':
         return this.#onReplaced(event.log, event.next);
       case 'wanted': {
         const log = this.#log(event.log);
-        this.#reach(log, event.slot);
+        this.#raiseHead(log, event.slot);
         if (log.next > event.slot || this.#now - log.progressAt < this.#options.gapMs) return;
         // A reader waits: the interval between requests becomes short again. The source that was asked last still gets its time to reply.
         if (log.step >= 8) log.step = 4 + (log.step % 4);
@@ -165,7 +165,7 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
       log.head = log.next - 1;
     }
     [this.#quorum, this.#source, this.#fetches] = [quorum, source, new FetchWindow(this.#options.answerMs)];
-    this.#heldBytes = 0;
+    this.#tallyBytes = 0;
     this.#behind.clear();
   }
 
@@ -182,10 +182,10 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
   // ── counting ─────────────────────────────────────────────────────────────────────────────────────────────────────────
 
   #onAcceptor(from: number, message: ToLearner): void {
-    this.#fetches.onHeard(from, message.kind === 'votes' ? message.batch : undefined, this.#now);
+    this.#fetches.onReceived(from, message.kind === 'votes' ? message.batch : undefined, this.#now);
     // A log that has only promises has nothing to learn.
     if (lastSlotOf(message) < 0 && !this.#logs.has(message.log)) return;
-    const log = this.#onNamed(message);
+    const log = this.#updateExtent(message);
     switch (message.kind) {
       case 'votes':
         return this.#onVotes(log, from, message);
@@ -203,7 +203,7 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
     const from = Math.max(votes.first, log.next);
     const limit = log.applied + this.#options.windowSlots;
     // Votes beyond the limits stay at the acceptors, and are fetched when their turn comes (R14).
-    const isFull = log.bytes > this.#options.windowBytes || this.#heldBytes > this.#options.heldBytes;
+    const isFull = log.bytes > this.#options.windowBytes || this.#tallyBytes > this.#options.heldBytes;
     if (from >= end || end > limit || (isFull && from > log.next)) return;
     if (!isFast(votes.ballot)) this.#count(log, acceptor, votes, undefined, from, end);
     else if (votes.count === 1) {
@@ -235,7 +235,7 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
         ballot: votes.ballot,
         identity,
         voters: (mine?.voters ?? 0) | bit,
-        batch: mine?.batch ?? batch?.kept(),
+        batch: mine?.batch ?? batch?.detached(),
         isVouchedFor: mine?.isVouchedFor,
       };
       if (mine?.batch !== undefined && batch !== undefined)
@@ -266,7 +266,7 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
   #onChosen(name: string, first: number, batch: Batch, ballot: Ballot): void {
     const log = this.#log(name);
     const end = first + batch.count;
-    this.#reach(log, end - 1);
+    this.#raiseHead(log, end - 1);
     const from = Math.max(first, log.next);
     if (from >= end || from > log.applied + this.#options.windowSlots) return;
     const part = batch.slice(from - first, Math.min(end, from + LIMITS.slotsAheadMax) - first);
@@ -280,7 +280,7 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
   #takeChosen(log: LearnerLog, from: number, batch: Batch, ballot: Ballot): void {
     const cut = batch.cutter(0);
     log.tallies.update(from, from + batch.count, (old = [], a, b) => {
-      const part = cut(b - a).kept();
+      const part = cut(b - a).detached();
       const identity = isFast(ballot) ? identityOfOne(part) : undefined;
       // A chosen value stays chosen, so it needs no more votes.
       const taken: Tally = { ballot, identity, voters: everybody(this.#quorum), batch: part };
@@ -317,15 +317,15 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
   }
 
   /** Notes how far an acceptor says that a log reaches, and where it begins. */
-  #onNamed(message: ToLearner): LearnerLog {
+  #updateExtent(message: ToLearner): LearnerLog {
     const log = this.#log(message.log);
     if (message.kind !== 'votes') log.floor = Math.max(log.floor, message.floor);
-    this.#reach(log, lastSlotOf(message));
+    this.#raiseHead(log, lastSlotOf(message));
     return log;
   }
 
   /** The slots up to this one are asked for if they do not come. */
-  #reach(log: LearnerLog, head: number): void {
+  #raiseHead(log: LearnerLog, head: number): void {
     log.head = Math.max(log.head, head);
     if (log.head < log.next || this.#behind.has(log)) return;
     this.#behind.add(log);
@@ -361,7 +361,7 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
     log.next = Math.min(log.next, next);
     log.applied = Math.min(log.applied, next);
     this.#onApplied(name, next);
-    this.#reach(log, log.head);
+    this.#raiseHead(log, log.head);
   }
 
   // ── gaps ─────────────────────────────────────────────────────────────────────────────────────────────────────────────
@@ -386,7 +386,7 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
       }
       this.#wanted.delete(log);
     }
-    let toLookAt = Math.min(this.#behind.size, LOOKED_AT_MAX);
+    let toLookAt = Math.min(this.#behind.size, LOGS_PER_TICK_MAX);
     for (const log of this.#behind) {
       if (toLookAt-- === 0 || left === 0 || !this.#fetches.hasCapacity(false, this.#now)) return;
       // Round robin, so that logs that no member can help do not keep others from asking.
@@ -401,7 +401,7 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
     // Chosen slots that are not applied yet come first: more requests would only fill the queue.
     if (log.applied < log.next && log.next - log.applied >= this.#options.windowSlots / 2) return false;
     if (log.next > log.head || full.has(log.name) || this.#fetches.isAwaited(log.name, this.#now)) return false;
-    if (this.#now - log.progressAt < patienceOf(log, this.#options)) return false;
+    if (this.#now - log.progressAt < requestDelayMs(log, this.#options)) return false;
     this.#ask(log);
     return true;
   }

@@ -49,7 +49,7 @@ export interface Found {
   readonly ballot: Ballot | undefined;
 }
 
-export type Heard =
+export type PageResult =
   | { readonly kind: 'ignored' }
   /** The acceptor has more to report: ask it again from this slot. */
   | { readonly kind: 'more'; readonly from: number }
@@ -103,7 +103,7 @@ export class Phase1 {
   }
 
   /** Handles a page from the acceptor at this position in the configuration. */
-  onPromised(acceptor: number, page: Promised, bytesMax = Infinity): Heard {
+  onPromised(acceptor: number, page: Promised, bytesMax = Infinity): PageResult {
     if ((this.#tooLarge & (1 << acceptor)) !== 0) return { kind: 'ignored' };
     const known = this.#reports.get(acceptor);
     const start = known?.next ?? (this.#fromWatermark ? Math.max(this.#from, page.watermark) : this.#from);
@@ -127,7 +127,7 @@ export class Phase1 {
       return { kind: 'too-large', bytes: report.bytes };
     }
     for (const { first, ballot, batch: received } of page.votes) {
-      const batch = this.#kept(first, received);
+      const batch = this.#shareOrCopy(first, received);
       report.votes.push({ first, vote: { ballot, batch } });
       report.batches.set(first, batch);
     }
@@ -149,7 +149,7 @@ export class Phase1 {
    * Acceptors mostly have the same votes, which need memory only once. Others are copied: a view would keep its whole
    * frame.
    */
-  #kept(first: number, batch: Batch): Batch {
+  #shareOrCopy(first: number, batch: Batch): Batch {
     for (const { batches } of this.#reports.values()) {
       const known = batches.get(first);
       if (known?.equals(batch) === true) return known;

@@ -56,7 +56,7 @@ export function assertOneChosen(
 }
 
 /** For people: how a slot with these tallies stands that is not learned yet. */
-export function standingOf(tallies: readonly Tally[], quorum: QuorumSystem): string {
+export function describeTallies(tallies: readonly Tally[], quorum: QuorumSystem): string {
   const [best] = [...tallies].sort((a, b) => bitCount(b.voters) - bitCount(a.voters));
   if (best === undefined) return 'has no vote that was heard here';
   if (isChosen(best, quorum)) return 'is chosen, and its value was not heard here';

@@ -116,7 +116,7 @@ class FolderDisk implements Disk {
     return fs.promises.unlink(join(this.#folder, name));
   }
 
-  async syncFolder(): Promise<void> {
+  async syncDirectory(): Promise<void> {
     try {
       await calls.fsync(await this.#openNames());
     } catch (error) {

@@ -22,7 +22,7 @@ import { open, rename, rm } from 'node:fs/promises';
 import type { FileHandle } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
 import { diskErrorCode } from '../base/disk.ts';
-import { isNoMatter } from '../base/no-matter.ts';
+import { isSystemFile } from '../base/system-files.ts';
 import type { Stats } from 'node:fs';
 import { SynodError } from '../base/errors.ts';
 import { INCOMPLETE } from '../journal/index.ts';
@@ -169,7 +169,7 @@ function isFolder(path: string): boolean {
 export function holdsData(folder: string): boolean {
   return (
     statSync(folder, { throwIfNoEntry: false }) !== undefined &&
-    readdirSync(folder).some((name) => !isNoMatter(name) && !name.startsWith('lock.'))
+    readdirSync(folder).some((name) => !isSystemFile(name) && !name.startsWith('lock.'))
   );
 }
 

@@ -31,7 +31,7 @@ export function watchDisk(
   const inodes = new Map<string, string | undefined>();
   const watched: Disk = {
     list: () => disk.list(),
-    syncFolder: () => disk.syncFolder(),
+    syncDirectory: () => disk.syncDirectory(),
     freeBytes: disk.freeBytes,
     async open(name, mode) {
       const file = await disk.open(name, mode);

@@ -37,10 +37,10 @@ export interface Own {
   /** Takes note of a list of members that is chosen. Call `learn` first. */
   learnMembers(members: ClusterMembers): void;
   /** Takes note of a successor that some acceptor has voted for. */
-  heardOfVote(successor: Configuration): void;
+  learnVote(successor: Configuration): void;
 }
 
-export interface Heard {
+export interface Contact {
   readonly standing: Standing;
   /** Since when this disk has answered there, and when it did last. */
   readonly since: number;
@@ -57,7 +57,7 @@ export class Contacts {
   readonly #own: Own;
   readonly #clock: Clock;
   /** By id and address. */
-  readonly #heard = new Map<string, Heard>();
+  readonly #contacts = new Map<string, Contact>();
   #formerAt = -Infinity;
   /** Since when the members of the newest configuration are asked, and why they are too few. */
   #asking: { readonly id: string; readonly since: number; trouble?: string | undefined } | undefined;
@@ -68,8 +68,8 @@ export class Contacts {
   }
 
   /** Who answered last at a place. */
-  heard(endpoint: Endpoint): Heard | undefined {
-    return this.#heard.get(this.#key(endpoint));
+  lastContact(endpoint: Endpoint): Contact | undefined {
+    return this.#contacts.get(this.#key(endpoint));
   }
 
   /** For people: that too few members of the newest configuration have answered for a while, if that is a later one than the first. */
@@ -85,7 +85,7 @@ export class Contacts {
     const former = now - this.#formerAt < FORMER_MS ? [] : [...this.#needed(), ...listed];
     if (former.length > 0) this.#formerAt = now;
     void this.ask([...(newest?.members ?? listed), ...former]);
-    for (const [key, { at }] of this.#heard) if (now - at > 100 * FORMER_MS) this.#heard.delete(key);
+    for (const [key, { at }] of this.#contacts) if (now - at > 100 * FORMER_MS) this.#contacts.delete(key);
     if (newest !== undefined && newest.number > 1) this.#count(newest, now);
     else this.#asking = undefined;
   }
@@ -103,12 +103,12 @@ export class Contacts {
 
   /** Where those of these acceptors stand that have answered lately, on the disks that they should have. */
   standings(members: readonly ConfigurationMember[]): Standing[] {
-    return members.flatMap((member) => (this.#hasAnswered(member) ? (this.heard(member)?.standing ?? []) : []));
+    return members.flatMap((member) => (this.#hasAnswered(member) ? (this.lastContact(member)?.standing ?? []) : []));
   }
 
   #hasAnswered(member: ConfigurationMember): boolean {
-    const heard = this.heard(member);
-    return heard?.standing.disk === member.disk && this.#clock.now() - heard.at <= FORMER_MS;
+    const contact = this.lastContact(member);
+    return contact?.standing.disk === member.disk && this.#clock.now() - contact.at <= FORMER_MS;
   }
 
   /** Tells and asks the members, and those before them while the change is not done. Resolves with the answers that came. */
@@ -121,7 +121,7 @@ export class Contacts {
     const [newest, previous] = [-1, -2].map((at) => this.#own.history.at(at));
     if (newest === undefined || previous === undefined) return [];
     const complete = newest.members.flatMap((member, position) => {
-      const { number, disk, isComplete = false } = this.heard(member)?.standing ?? {};
+      const { number, disk, isComplete = false } = this.lastContact(member)?.standing ?? {};
       return isComplete && number === newest.number && disk === member.disk ? position : [];
     });
     return quorumOf(newest).isPhase2(setOf(complete)) ? [] : previous.members;
@@ -144,7 +144,7 @@ export class Contacts {
     const own = this.#own;
     const number = own.history.at(-1)?.number ?? 0;
     const { chosen } = own.members;
-    const known = this.heard(endpoint)?.standing;
+    const known = this.lastContact(endpoint)?.standing;
     const { standing, history, proposed, members } = await own.peerOf(endpoint).exchange({
       number,
       history: !reserve && (known?.number ?? 0) >= number ? [] : own.history,
@@ -152,15 +152,15 @@ export class Contacts {
       memberList: chosen.number,
       members: (known?.memberList ?? 0) < chosen.number ? chosen : undefined,
     });
-    const [before, at] = [this.heard(endpoint), this.#clock.now()];
-    this.#heard.set(this.#key(endpoint), {
+    const [before, at] = [this.lastContact(endpoint), this.#clock.now()];
+    this.#contacts.set(this.#key(endpoint), {
       standing,
       since: before?.standing.disk === standing.disk ? before.since : at,
       at,
     });
     own.learn(history);
     if (members !== undefined) own.learnMembers(members);
-    if (proposed !== undefined) own.heardOfVote(proposed);
+    if (proposed !== undefined) own.learnVote(proposed);
     return standing;
   }
 

@@ -44,7 +44,7 @@ export function gather<T>(
   return new Promise((resolve) => {
     const answers: T[] = [];
     const failures: string[] = [];
-    const look = (): void => {
+    const resolveIfDone = (): void => {
       if (answers.length + failures.length === calls.length || isEnough(answers))
         resolve({ answers: [...answers], failures: [...failures] });
     };
@@ -54,8 +54,8 @@ export function gather<T>(
           (answer) => answers.push(answer),
           (error: unknown) => failures.push(`acceptor ${acceptor}: ${messageOf(error)}`),
         )
-        .then(look, look);
-    if (calls.length === 0) look();
+        .then(resolveIfDone, resolveIfDone);
+    if (calls.length === 0) resolveIfDone();
   });
 }
 

@@ -12,7 +12,7 @@ export interface Newcomer {
   readonly address?: string | undefined;
 }
 
-export interface Wish {
+export interface RequestedChange {
   /** Members that move to the disk that now answers at their address. */
   readonly replace?: readonly Newcomer[];
   readonly add?: readonly Newcomer[];
@@ -24,17 +24,17 @@ export interface Wish {
 /** Rejects with what stands in the way. `listed`: the acceptors in the settings. */
 export async function plan(
   present: Configuration,
-  wish: Wish,
+  requested: RequestedChange,
   listed: readonly Endpoint[],
   contacts: Pick<Contacts, 'exchange'>,
   history: readonly Configuration[] = [present],
 ): Promise<Configuration> {
-  const { replace = [], add = [], remove = [], quorum = present.quorum } = wish;
+  const { replace = [], add = [], remove = [], quorum = present.quorum } = requested;
   checkIds(present, idsOfAll(replace), idsOfAll(add), remove);
   const before = [...listed, ...history.flatMap(({ members }) => members)];
   const endpoints = [
-    ...replace.map((newcomer) => endpointOf(newcomer, present.members, before)),
-    ...add.map((newcomer) => endpointOf(newcomer, listed, before)),
+    ...replace.map((newcomer) => resolveEndpoint(newcomer, present.members, before)),
+    ...add.map((newcomer) => resolveEndpoint(newcomer, listed, before)),
   ];
   const newcomers = await Promise.all(endpoints.map((endpoint) => memberAt(endpoint, contacts)));
   const staying = present.members.filter(({ acceptor }) => ![...remove, ...idsOfAll(replace)].includes(acceptor));
@@ -76,7 +76,7 @@ function checkIds(present: Configuration, replace: number[], add: number[], remo
 }
 
 /** An address overrides the settings of all roles only if those may still have another one for this id, from `before`. */
-function endpointOf(
+function resolveEndpoint(
   { acceptor, address }: Newcomer,
   known: readonly Endpoint[],
   before: readonly Endpoint[],

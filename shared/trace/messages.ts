@@ -6,7 +6,7 @@ import type { FromAcceptor, LearnerToAcceptor, ToAcceptor, ToLearner, VoteRange 
 import type { Answer, PeerMessage } from '../paxos/peers.ts';
 import { TRACE_LIMITS } from '../wire/codec/trace.ts';
 import type { TracedVotes, TraceMember, TraceMessage } from '../wire/codec/trace.ts';
-import { payloadOf } from './proposal-match.ts';
+import { decodePayloadPrefix } from './proposal-match.ts';
 import type { TraceDraft, Tracer } from './tracer.ts';
 
 export type Message = ToAcceptor | FromAcceptor | PeerMessage | ToLearner | LearnerToAcceptor;
@@ -125,5 +125,5 @@ export function firstValue(tracer: Tracer, batch: Batch | undefined): Uint8Array
 
 /** The beginning of an entry's payload, if any follower wants values. */
 function shown(tracer: Tracer, entry: Uint8Array | undefined): Uint8Array | undefined {
-  return tracer.wants.values && entry !== undefined ? payloadOf(entry, TRACE_LIMITS.valueBytes) : undefined;
+  return tracer.wants.values && entry !== undefined ? decodePayloadPrefix(entry, TRACE_LIMITS.valueBytes) : undefined;
 }

@@ -24,7 +24,7 @@ export function proposalsIn(batches: TracedBatches): TracedProposals {
     found = [];
     for (const { first, values } of batches())
       for (const [at, bytes] of values.entries()) {
-        const id = proposalOf(bytes);
+        const id = decodeProposalId(bytes);
         if (id !== undefined) found.push({ slot: first + at, id });
       }
     return found;
@@ -86,7 +86,7 @@ function isWholeLog(event: AnyTraceEvent): boolean {
 }
 
 /** The id in an entry; undefined for no-ops, session openings, and bytes that are not an entry. */
-export function proposalOf(entry: Uint8Array): ProposalId | undefined {
+export function decodeProposalId(entry: Uint8Array): ProposalId | undefined {
   try {
     const decoded = decodeEntry(entry);
     if (decoded.kind === 'command')
@@ -99,7 +99,7 @@ export function proposalOf(entry: Uint8Array): ProposalId | undefined {
 }
 
 /** The beginning of a client's payload; undefined for entries without one. */
-export function payloadOf(entry: Uint8Array, bytesMax: number): Uint8Array | undefined {
+export function decodePayloadPrefix(entry: Uint8Array, bytesMax: number): Uint8Array | undefined {
   try {
     const decoded = decodeEntry(entry);
     // Copied, because a view would keep the whole received frame in memory.

@@ -22,20 +22,20 @@ const NEIGHBOURS = 32;
 const TOGETHER_MS = 1;
 
 /** A step of which no machine takes a note. */
-export interface Deed extends Partial<Omit<AnyTraceEvent, 'kind' | 'count'>> {
+export interface RoleStep extends Partial<Omit<AnyTraceEvent, 'kind' | 'count'>> {
   readonly kind: 'answered' | 'applied' | 'proposed';
   readonly log: string;
   count: number;
   /** Of a store: its revision after these slots, and by how much they have raised it. */
   readonly revision?: number;
   readonly revisions?: number | undefined;
-  readonly isDeed: true;
+  readonly isRoleStep: true;
 }
 
-export interface Kept {
+export interface RecentStep {
   /** Counted from 1. */
   readonly number: number;
-  readonly what: Note | Deed;
+  readonly what: Note | RoleStep;
   /** When it ended, on the role's monotonic clock, and how long it took. */
   readonly atMs: number;
   readonly ms: number;
@@ -51,9 +51,9 @@ export class Recent {
   waiting: () => Iterable<{ readonly log: string; readonly count: number; readonly since: number }> = () => [];
   readonly #now: () => number;
   /** A ring: each step is at its number, modulo the capacity. */
-  readonly #ring: Kept[] = [];
-  readonly #slow = new Set<Kept>();
-  readonly #rare = new Set<Kept>();
+  readonly #ring: RecentStep[] = [];
+  readonly #slow = new Set<RecentStep>();
+  readonly #rare = new Set<RecentStep>();
   #last = 0;
   /** Steps up to this one have been read, and must not change. */
   #read = 0;
@@ -91,38 +91,38 @@ export class Recent {
   }
 
   /** `since`: when it began. Default: it took no time. */
-  deed(deed: Deed, since?: number): void {
-    this.#add(deed, since === undefined ? 0 : this.#now() - since, false);
+  addStep(step: RoleStep, since?: number): void {
+    this.#add(step, since === undefined ? 0 : this.#now() - since, false);
   }
 
   /** The same for a proposer's answer. The proposals of a batch are answered one by one, the oldest first, and make one step. */
-  answer(deed: Deed, since: number): void {
+  answer(step: RoleStep, since: number): void {
     const last = this.#last > this.#read ? this.#at(this.#last) : undefined;
-    if (last?.what.kind === 'answered' && follows(deed, last.what) && this.#now() - last.atMs < TOGETHER_MS)
-      last.what.count += deed.count;
-    else this.deed(deed, since);
+    if (last?.what.kind === 'answered' && follows(step, last.what) && this.#now() - last.atMs < TOGETHER_MS)
+      last.what.count += step.count;
+    else this.addStep(step, since);
   }
 
-  #add(what: Note | Deed, ms: number, isRare: boolean): void {
+  #add(what: Note | RoleStep, ms: number, isRare: boolean): void {
     if ('log' in what && !isUsersLog(what.log)) return;
-    const kept = { number: ++this.#last, what, atMs: this.#now(), ms };
-    this.#ring[(kept.number - 1) % RECENT_LIMITS.steps] = kept;
-    if (isRare) keep(this.#rare, kept);
-    else if (ms >= RECENT_LIMITS.slowMs) this.#keepSlow(kept);
+    const step = { number: ++this.#last, what, atMs: this.#now(), ms };
+    this.#ring[(step.number - 1) % RECENT_LIMITS.steps] = step;
+    if (isRare) keep(this.#rare, step);
+    else if (ms >= RECENT_LIMITS.slowMs) this.#keepSlow(step);
   }
 
-  #keepSlow(slow: Kept): void {
+  #keepSlow(slow: RecentStep): void {
     for (let number = Math.max(1, slow.number - NEIGHBOURS); number < slow.number; number++)
       if (overlap(this.#at(number).what, slow.what)) keep(this.#slow, this.#at(number));
     keep(this.#slow, slow);
   }
 
-  #at(number: number): Kept {
-    return this.#ring[(number - 1) % RECENT_LIMITS.steps] as Kept;
+  #at(number: number): RecentStep {
+    return this.#ring[(number - 1) % RECENT_LIMITS.steps] as RecentStep;
   }
 
   /** The steps above a number, in order. Kept are all from `first` on, and below it those of `lasting`. */
-  read(after: number): { steps: Kept[]; first: number; lasting: number[] } {
+  read(after: number): { steps: RecentStep[]; first: number; lasting: number[] } {
     const first = this.#last - this.#ring.length + 1;
     const lasting = [...this.#slow, ...this.#rare].filter(({ number }) => number < first);
     const steps = [...new Set(lasting)].filter(({ number }) => number > after).sort((a, b) => a.number - b.number);
@@ -132,17 +132,17 @@ export class Recent {
   }
 }
 
-function keep(lasting: Set<Kept>, kept: Kept): void {
-  lasting.add(kept);
-  if (lasting.size > RECENT_LIMITS.lasting) lasting.delete(lasting.values().next().value as Kept);
+function keep(lasting: Set<RecentStep>, step: RecentStep): void {
+  lasting.add(step);
+  if (lasting.size > RECENT_LIMITS.lasting) lasting.delete(lasting.values().next().value as RecentStep);
 }
 
-function follows(next: Deed, last: Deed): boolean {
+function follows(next: RoleStep, last: RoleStep): boolean {
   const isAlike = next.log === last.log && next.peer?.id === last.peer?.id;
   return isAlike && last.first !== undefined && last.first + last.count === next.first;
 }
 
-function overlap(a: Note | Deed, b: Note | Deed): boolean {
+function overlap(a: Note | RoleStep, b: Note | RoleStep): boolean {
   if (!('first' in a && 'first' in b && 'count' in a && 'count' in b) || a.log !== b.log) return false;
   return Number(a.first) < Number(b.first) + b.count && Number(b.first) < Number(a.first) + a.count;
 }

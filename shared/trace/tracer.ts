@@ -97,14 +97,14 @@ export class Tracer {
   follow(filter: TraceFilter, onEvent: () => void = () => undefined): TraceQueue {
     const queue = new TraceQueue(filter, onEvent, this.#budget, this.#now());
     this.#queues.add(queue);
-    this.#look();
+    this.#updateWants();
     return queue;
   }
 
   unfollow(queue: TraceQueue): void {
     if (!this.#queues.delete(queue)) return;
     this.#droppedBefore += queue.dropped;
-    this.#look();
+    this.#updateWants();
   }
 
   /** The event that was recorded last, if that was in this turn: no follower has it yet. */
@@ -128,7 +128,7 @@ export class Tracer {
     return event.sequence;
   }
 
-  #look(): void {
+  #updateWants(): void {
     const filters = Array.from(this.#queues, ({ filter }) => filter);
     this.#isOn = filters.length > 0;
     this.#wants = {

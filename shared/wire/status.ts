@@ -5,7 +5,7 @@
 import { messageOf, shortened, SynodError } from '../base/errors.ts';
 import type { Code, Outcome } from '../base/errors.ts';
 import { InvariantError } from '../base/assert.ts';
-import { reasonOf, reasonToSend } from '../base/reasons.ts';
+import { parseReason, reasonToSend } from '../base/reasons.ts';
 
 /** `none` or `unknown`. */
 export const OUTCOME_TRAILER = 'synod-outcome';
@@ -111,7 +111,7 @@ export function errorOf(status: ReceivedStatus): { error: SynodError; leader: st
   const slot = status.get(SLOT_TRAILER);
   return {
     error: new SynodError(code, shortened(messageOf(status.details)), outcome)
-      .because(reasonOf(status.get(REASON_TRAILER)))
+      .because(parseReason(status.get(REASON_TRAILER)))
       .inSlot(slot === undefined ? undefined : Number(slot)),
     leader: status.get(LEADER_TRAILER),
   };

@@ -133,7 +133,7 @@ test('the end of a disk in memory also frees files that were removed just before
   const disk = new MemoryDisk({ mayCrash: false });
   const [synced, fresh] = [
     await disk.open('synced', 'create'),
-    await disk.syncFolder().then(() => disk.open('fresh', 'create')),
+    await disk.syncDirectory().then(() => disk.open('fresh', 'create')),
   ];
   for (const file of [synced, fresh]) await file.write(0, new Uint8Array(100));
   for (const name of await disk.list()) await disk.remove(name);

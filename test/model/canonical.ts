@@ -18,7 +18,7 @@ const TIME_MIN = 1e11;
 const IGNORED = new Set([
   ...['$options', '$quorum', 'options', 'quorum', 'noOp', '$ports', '$journal', '$cut', '$perform', '$endTurn'],
   ...['$out', 'out', '$now', 'now', 'random', '$isScheduled', '$events'],
-  ...['$heard', '$beat', '$tickAt', '$probe', '$trimAt', '$dirty', '$compactAt'],
+  ...['$lastSeen', '$beat', '$tickAt', '$probe', '$trimAt', '$dirty', '$compactAt'],
   // Limits that these worlds never reach.
   ...['$voteMemory', '$refusedForSpaceAt', '$measuredBytes'],
   // What acceptors pass on only with `fetched`, which no learner hears here.

@@ -308,9 +308,9 @@ export const PLANTED_FAULTS: readonly PlantedFault[] = [
   },
   {
     name: 'a leader uses its ballot again after it stepped down',
-    find: 'const ballot = freshBallot(this.#ctx, this.log, this.#heardRound);\n    const override',
+    find: 'const ballot = freshBallot(this.#ctx, this.log, this.#highestRound);\n    const override',
     replace:
-      'const ballot = (this.ballotOnce ??= freshBallot(this.#ctx, this.log, this.#heardRound));\n    const override',
+      'const ballot = (this.ballotOnce ??= freshBallot(this.#ctx, this.log, this.#highestRound));\n    const override',
   },
   {
     name: 'a round heard in one log raises all others',

@@ -1,7 +1,7 @@
 /** The streams on which a learner sends its commands to proposers, over the simulated network: any message may be lost or late. */
 import type { ProposalStream, Proposers, StreamEvent, StreamHello } from '../../services/learner/replicated-log.ts';
 import { SynodError } from '../../shared/base/errors.ts';
-import { reasonOf } from '../../shared/base/reasons.ts';
+import { parseReason } from '../../shared/base/reasons.ts';
 import { clientIdOf } from '../../shared/machine/client-id.ts';
 import { encodeEntry } from '../../shared/machine/entry.ts';
 import { sessionOpening } from '../../shared/machine/machines.ts';
@@ -73,7 +73,7 @@ export class SimProposers implements Proposers {
           kind: 'refused',
           firstSequence,
           count,
-          error: new SynodError(codeOf(code), message, OUTCOMES[outcome]).because(reasonOf(reason)),
+          error: new SynodError(codeOf(code), message, OUTCOMES[outcome]).because(parseReason(reason)),
         });
     };
     const stream = new MemoryStream<ProposeStreamResponse, ProposeStreamRequest>({ source: learner.name, onReceived });

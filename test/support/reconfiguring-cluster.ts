@@ -12,7 +12,7 @@ import { stepInit } from '../../shared/reconfiguration/init.ts';
 import type { InitPorts, InitRecord } from '../../shared/reconfiguration/init.ts';
 import { CALL_MS } from '../../shared/reconfiguration/peer.ts';
 import type { Peer } from '../../shared/reconfiguration/peer.ts';
-import type { Wish } from '../../shared/reconfiguration/plan.ts';
+import type { RequestedChange } from '../../shared/reconfiguration/plan.ts';
 import type { AcceptorEvent, AcceptorOptions } from '../../shared/paxos/acceptor/acceptor.ts';
 import { quorumOf, newcomersOf } from '../../shared/membership/configuration.ts';
 import type { Configuration, ConfigurationMember } from '../../shared/membership/configuration.ts';
@@ -212,12 +212,12 @@ export class Cluster {
 
   // ── changes ──────────────────────────────────────────────────────────────────────────────────────────────────────────
 
-  async plan(wish: Wish, by = 1): Promise<Configuration> {
+  async plan(wish: RequestedChange, by = 1): Promise<Configuration> {
     return (await this.wait(this.own(by).changes.plan(wish))).successor;
   }
 
   /** Resolves when all members of the successor that run speak in it. */
-  async change(wish: Wish, by = 1): Promise<Configuration> {
+  async change(wish: RequestedChange, by = 1): Promise<Configuration> {
     const chosen = await this.wait(this.own(by).changes.change(await this.plan(wish, by), 'a test'));
     await this.#untilMembers(chosen, ({ speaks }) => speaks);
     return chosen;

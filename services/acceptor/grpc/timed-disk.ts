@@ -71,6 +71,6 @@ export function timedDisk(
       await disk.remove(name);
       opened.delete(name);
     },
-    syncFolder: () => disk.syncFolder(),
+    syncDirectory: () => disk.syncDirectory(),
   };
 }

@@ -26,7 +26,7 @@ import type { Contacts, Own } from '../../../shared/reconfiguration/contacts.ts'
 import { gather, setOf } from '../../../shared/reconfiguration/peer.ts';
 import { sleep } from '../../../shared/base/retry.ts';
 import { plan } from '../../../shared/reconfiguration/plan.ts';
-import type { Wish } from '../../../shared/reconfiguration/plan.ts';
+import type { RequestedChange } from '../../../shared/reconfiguration/plan.ts';
 
 export interface ChangesOptions {
   /** 16 hex digits that are new at each start (R2). */
@@ -99,7 +99,7 @@ export class Changes {
   }
 
   /** The configuration that would follow, and the one that it follows. */
-  async plan(wish: Wish): Promise<{ present: Configuration; successor: Configuration }> {
+  async plan(wish: RequestedChange): Promise<{ present: Configuration; successor: Configuration }> {
     const present = this.#present();
     return { present, successor: await plan(present, wish, this.#own.listed, this.#contacts, this.#own.history) };
   }
@@ -170,7 +170,7 @@ export class Changes {
     const { replaceAfterMs = Infinity } = this.#options;
     const now = this.#ports.clock.now();
     return members.filter((member) => {
-      const { standing, since = now, at = now } = this.#contacts.heard(member) ?? {};
+      const { standing, since = now, at = now } = this.#contacts.lastContact(member) ?? {};
       const isStandby = standing?.number === number && !standing.isMember && !isNamed(standing.disk, this.#own.history);
       return isStandby && now - at < FRESH_MS && at - since >= replaceAfterMs;
     });

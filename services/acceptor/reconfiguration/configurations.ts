@@ -329,7 +329,7 @@ export class Configurations implements Own {
   }
 
   /** A learner calls only the members of its configuration. If none of them has voted for it, they get it from an acceptor that has. */
-  heardOfVote(successor: Configuration): void {
+  learnVote(successor: Configuration): void {
     if (successor.previous === this.history.at(-1)?.id && this.#overtaken.isBy(successor))
       this.learn([...this.history, successor]);
   }

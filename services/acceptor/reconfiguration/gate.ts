@@ -1,7 +1,7 @@
 /** R17: before a member promises, votes or answers a read in a log, it must have inherited that log. Until then, requests wait here. */
 import { allLogsMax } from '../../../shared/base/limits.ts';
 import type { AcceptorEvent } from '../../../shared/paxos/acceptor/acceptor.ts';
-import { valueBytesOf, type Returned } from '../../../shared/paxos/acceptor/types.ts';
+import { valueBytesOf, type JoinedLearner } from '../../../shared/paxos/acceptor/types.ts';
 import type { Core, Gate } from '../core.ts';
 import { PROBE } from '../../../shared/paxos/messages.ts';
 
@@ -93,7 +93,7 @@ export class TransferGate implements Gate {
   }
 
   /** It tells anew what it holds, which may be less than before. */
-  #onJoined({ from, disk, learner }: Returned & { readonly from: string }): void {
+  #onJoined({ from, disk, learner }: JoinedLearner & { readonly from: string }): void {
     const before = this.#learners.get(learner ?? disk)?.disk ?? disk;
     this.#learners.set(learner ?? disk, { from, disk });
     for (const reports of this.#reports.values()) for (const each of [disk, before]) reports.delete(each);

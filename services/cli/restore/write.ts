@@ -13,7 +13,7 @@ import { decodeProgress, encodeProgress } from '../../../shared/replica/progress
 import { bytesEqual } from '../../../shared/base/batch.ts';
 import { SynodError, messageOf } from '../../../shared/base/errors.ts';
 import { decodeText } from '../../../shared/base/text.ts';
-import { isNoMatter } from '../../../shared/base/no-matter.ts';
+import { isSystemFile } from '../../../shared/base/system-files.ts';
 import { recommendedLearners } from '../../../shared/paxos/quorum/losses.ts';
 import { quorumSystem } from '../../../shared/paxos/quorum/setting.ts';
 import { INCOMPLETE, writeConfigurations, writeRestored } from '../../../shared/journal/index.ts';
@@ -112,7 +112,7 @@ export async function writeCluster(plan: Plan, fill: Fill, learner: number, io: 
     for (const directory of directories) {
       const disk = await openFolder(directory);
       await disk.remove(INCOMPLETE);
-      await disk.syncFolder().finally(() => disk.close());
+      await disk.syncDirectory().finally(() => disk.close());
     }
   } catch (error) {
     if (hasBegun) removeCluster(directories);

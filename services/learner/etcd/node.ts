@@ -252,8 +252,8 @@ export class StoreNode {
       const { slot, result } = await replicated.execute(command, deadline, (outcome) =>
         onApplied?.(outcome as Outcome),
       );
-      tracer?.recent.deed(
-        { kind: 'answered', log: this.log, first: slot, count: 1, word: 'chosen', isDeed: true },
+      tracer?.recent.addStep(
+        { kind: 'answered', log: this.log, first: slot, count: 1, word: 'chosen', isRoleStep: true },
         since,
       );
       const { clock: movedTo } = result as Outcome;
@@ -292,7 +292,7 @@ export class StoreNode {
     const { tracer } = this.ports;
     if (before === 0 || tracer === undefined) return;
     const [log, revisions] = [this.log, revision - before];
-    tracer.recent.deed({ kind: 'applied', log, first: slot, count: 1, revision, revisions, isDeed: true });
+    tracer.recent.addStep({ kind: 'applied', log, first: slot, count: 1, revision, revisions, isRoleStep: true });
     if (tracer.isOn) tracer.record({ kind: 'revision', log, first: slot, count: 1, number: revision, revisions });
   }
 

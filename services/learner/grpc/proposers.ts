@@ -4,7 +4,7 @@
  */
 import { assert } from '../../../shared/base/assert.ts';
 import { messageOf, SynodError } from '../../../shared/base/errors.ts';
-import { reasonOf } from '../../../shared/base/reasons.ts';
+import { parseReason } from '../../../shared/base/reasons.ts';
 import type { Asked } from '../../../shared/host/discovery/arrival.ts';
 import type { ListedDirectory } from '../../../shared/host/discovery/listed-directory.ts';
 import { Member } from '../../../shared/host/member.ts';
@@ -260,6 +260,6 @@ function* eventsOf({ welcome, chosen, refused }: ProposeStreamResponse): Iterabl
     yield { kind: 'chosen', firstSequence, count, firstSlot, leader };
   for (const { firstSequence, count, code, message, outcome, reason } of refused) {
     const error = new SynodError(codeOf(code), message, outcome === Outcome.OUTCOME_NONE ? 'none' : 'unknown');
-    yield { kind: 'refused', firstSequence, count, error: error.because(reasonOf(reason)) };
+    yield { kind: 'refused', firstSequence, count, error: error.because(parseReason(reason)) };
   }
 }

@@ -217,7 +217,7 @@ export class MemoryDisk implements Disk {
     });
   }
 
-  syncFolder(): Promise<void> {
+  syncDirectory(): Promise<void> {
     return this.#run('sync-folder', '', () => {
       for (const op of this.#pending.splice(0)) applyName(this.#durableNames, op);
     });

@@ -111,7 +111,7 @@ export class AcceptorLinks {
   }
 
   /** Like `connected`, without those that have stopped answering heartbeats. */
-  get heard(): number {
+  get responsive(): number {
     let mask = this.connected;
     for (const { member, position } of this.#links)
       if (member.isUnreachableFor(UNREACHABLE_MS)) mask &= ~(1 << position);

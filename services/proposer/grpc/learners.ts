@@ -38,10 +38,10 @@ export interface LearnerPorts extends MemberPorts {
   /** For what learners send. */
   readonly memory: Budget;
   /** A learner names its configuration. Only acceptors are believed, so this only says whom to ask. */
-  readonly onHearsay?: (told: Configuration) => void;
+  readonly onHearsay?: (reported: Configuration) => void;
 }
 
-interface Said {
+interface ReportedStatus {
   readonly at: number;
   /** The reasons, by log. */
   readonly stopped: ReadonlyMap<string, string>;
@@ -52,7 +52,7 @@ interface LearnerLink {
   readonly member: Member;
   asking: boolean;
   /** Its last status, also from an earlier address: when it came, and which logs are stopped there, with the reason. */
-  said: Said | undefined;
+  status: ReportedStatus | undefined;
 }
 
 export class LearnerLinks {
@@ -63,7 +63,7 @@ export class LearnerLinks {
   readonly #reads = new Set<string>();
   /** The index of the learner that is asked first. Each proposer begins with another one. */
   #first: number;
-  #stopLooking = (): void => undefined;
+  #stopPolling = (): void => undefined;
   /** Logs that are stopped at every learner that answered lately, with the reason. */
   #stopped: ReadonlyMap<string, string> = new Map<string, string>();
 
@@ -85,10 +85,10 @@ export class LearnerLinks {
     const [before] = at < 0 ? [] : this.#links.splice(at, 1);
     before?.member.close();
     if (address === undefined) return;
-    const link = { ...this.#link(id, address), said: before?.said };
+    const link = { ...this.#link(id, address), status: before?.status };
     this.#links.push(link);
     this.#links.sort((a, b) => a.member.id - b.member.id);
-    this.#look(link);
+    this.#pollStatus(link);
   }
 
   /** Whether a learner answered lately. */
@@ -136,7 +136,7 @@ export class LearnerLinks {
       if (answer.first > slot) return encodeEntry({ kind: 'no-op' });
       const found = answer.entries.find((entry) => entry.slot === slot);
       if (found === undefined) throw new SynodError('NOT_FOUND', `slot ${slot} is not learned yet`);
-      return entryOf(found);
+      return encodeLearnedEntry(found);
     }).catch((error: unknown) => {
       this.#ports.log.warn({ log, slot, error: messageOf(error) }, 'no learner sent the entry of a slot');
       return undefined;
@@ -145,11 +145,11 @@ export class LearnerLinks {
 
   /** Asks all learners for their status, now and every second until `close`. */
   start(): void {
-    const look = (): void => {
-      for (const link of this.#links) this.#look(link);
+    const poll = (): void => {
+      for (const link of this.#links) this.#pollStatus(link);
     };
-    look();
-    this.#stopLooking = everyBeat(this.#ports.clock, this.#ports.timing.tickMs, look);
+    poll();
+    this.#stopPolling = everyBeat(this.#ports.clock, this.#ports.timing.tickMs, poll);
   }
 
   /**
@@ -175,7 +175,7 @@ export class LearnerLinks {
   }
 
   close(): void {
-    this.#stopLooking();
+    this.#stopPolling();
     this.#tables.close();
     for (const { member } of this.#links) member.close();
   }
@@ -185,19 +185,19 @@ export class LearnerLinks {
   }
 
   #link(id: number, address: string): LearnerLink {
-    return { member: new Member('learner', id, address, this.#ports), asking: false, said: undefined };
+    return { member: new Member('learner', id, address, this.#ports), asking: false, status: undefined };
   }
 
   /** All acceptors in the settings may be gone, and a proposer has no disk that remembers others. */
-  #onConfiguration(told: WireConfiguration): void {
+  #onConfiguration(reported: WireConfiguration): void {
     try {
-      this.#ports.onHearsay?.(readConfiguration(told));
+      this.#ports.onHearsay?.(readConfiguration(reported));
     } catch (error) {
       this.#ports.log.debug({ error: messageOf(error) }, 'a learner names a configuration that cannot be read');
     }
   }
 
-  #look(link: LearnerLink): void {
+  #pollStatus(link: LearnerLink): void {
     if (link.asking) return;
     link.asking = true;
     const { member } = link;
@@ -218,7 +218,7 @@ export class LearnerLinks {
           member.answered(askedAt);
           member.works();
           if (process?.configuration !== undefined) this.#onConfiguration(process.configuration);
-          link.said = {
+          link.status = {
             at: this.#ports.clock.now(),
             owns: (log) => owns(members, groupOf({ group }), log),
             stopped: new Map([
@@ -241,9 +241,9 @@ export class LearnerLinks {
   #stoppedEverywhere(): ReadonlyMap<string, string> {
     // A learner that is away may be restarting, so its last status counts for a while.
     const after = this.#ports.clock.now() - this.#ports.timing.idleMs;
-    const all = this.#links.flatMap(({ said }) => (said !== undefined && said.at > after ? [said] : []));
-    const named = all.flatMap((said) => [...said.stopped].filter(([log]) => said.owns(log))).reverse();
-    return new Map(named.filter(([log]) => all.every((said) => said.stopped.has(log) || !said.owns(log))));
+    const all = this.#links.flatMap(({ status }) => (status !== undefined && status.at > after ? [status] : []));
+    const named = all.flatMap((status) => [...status.stopped].filter(([log]) => status.owns(log))).reverse();
+    return new Map(named.filter(([log]) => all.every((status) => status.stopped.has(log) || !status.owns(log))));
   }
 
   /** Asks one learner after the other, the next if the one before failed or takes long. The first answer counts. */
@@ -300,7 +300,7 @@ export class LearnerLinks {
 }
 
 /** The encoded entry of a slot, as it was chosen. */
-function entryOf(entry: LearnedEntry): Uint8Array {
+function encodeLearnedEntry(entry: LearnedEntry): Uint8Array {
   const { kind, session, sequence, payload } = entry;
   const client = (): string => hexOf(entry.client, ID_BYTES, 'entry.client');
   switch (kind) {

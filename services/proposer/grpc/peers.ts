@@ -31,7 +31,7 @@ interface Peer {
 }
 
 /** A proposer whose last message is this recent is alive: heartbeats are ten times as frequent. Milliseconds. */
-const HEARD_MS = 1_000;
+const ALIVE_MS = 1_000;
 /** Longer than an attempt to connect that hangs (2.5 s) and the pause before the next one. Milliseconds. */
 const UNCALLABLE_MS = 4_000;
 
@@ -42,7 +42,7 @@ export class PeerLinks {
   /** The streams that each peer has open here. */
   readonly #inbound = new Map<number, Set<Stream<Buffer>>>();
   /** The newest start of each peer that opened a stream here, and the time of its last message. */
-  readonly #starts = new Map<number, { readonly incarnation: string; heardAt: number }>();
+  readonly #starts = new Map<number, { readonly incarnation: string; receivedAt: number }>();
 
   constructor(members: ReadonlyMap<number, string>, ports: LinkPorts) {
     this.#ports = ports;
@@ -120,7 +120,7 @@ export class PeerLinks {
           stream.send(welcome);
         }
         sender ??= hello;
-        this.#heard(from, sender?.incarnation);
+        this.#onFrame(from, sender?.incarnation);
         for (const message of messages) this.#receive(from, message);
       } catch (error) {
         gone();
@@ -163,7 +163,8 @@ export class PeerLinks {
     const now = this.#ports.clock.now();
     const other = this.#starts.get(id);
     // A start that was cut off does not count as running: the next one may be at another address.
-    const isRunning = other !== undefined && (this.#inbound.get(id)?.size ?? 0) > 0 && now - other.heardAt < HEARD_MS;
+    const isRunning =
+      other !== undefined && (this.#inbound.get(id)?.size ?? 0) > 0 && now - other.receivedAt < ALIVE_MS;
     // Of two that run, the one at the listed address is meant, whichever came first.
     if (isRunning && other.incarnation !== incarnation && this.#peers.get(id)?.incarnation !== incarnation)
       throw new SynodError(
@@ -171,7 +172,7 @@ export class PeerLinks {
         `proposer ${id} runs already, as start ${other.incarnation.slice(0, 8)}, and this is start ${incarnation.slice(0, 8)}: ` +
           'two processes have the same --id',
       );
-    this.#starts.set(id, { incarnation, heardAt: now });
+    this.#starts.set(id, { incarnation, receivedAt: now });
     const peer = this.#peers.get(id);
     // The last heartbeats of an earlier start may have come after its port was closed.
     if (peer !== undefined && other?.incarnation !== incarnation) peer.uncallableSince = undefined;
@@ -179,12 +180,12 @@ export class PeerLinks {
   }
 
   /** Throws ABORTED if another start has taken the place of this one. */
-  #heard(id: number, incarnation = ''): void {
+  #onFrame(id: number, incarnation = ''): void {
     const start = this.#starts.get(id);
     if (start?.incarnation !== incarnation)
       throw new SynodError('ABORTED', `proposer ${id}: another start of it has connected`);
     this.#peers.get(id)?.member.heard();
-    start.heardAt = this.#ports.clock.now();
+    start.receivedAt = this.#ports.clock.now();
   }
 
   #receive(from: number, message: PeerMessage): void {

@@ -184,7 +184,7 @@ class ProposerProcess implements RunningProposer {
     const isPreferred =
       leaderZone !== '' &&
       findMember(this.#members, { role: 'proposer', id: this.#config.id })?.zone === leaderZone &&
-      hasBothQuorums(this.#quorum, this.links.acceptors.heard) &&
+      hasBothQuorums(this.#quorum, this.links.acceptors.responsive) &&
       this.notReady().length === 0;
     if (isPreferred !== this.#isPreferred) this.node.post({ kind: 'preferred', isPreferred });
     this.#isPreferred = isPreferred;
@@ -234,8 +234,8 @@ class ProposerProcess implements RunningProposer {
           this.#adoptMembers(members);
         },
         zone: config.zone,
-        onHearsay: (told) => {
-          if (isNewer(told, host.later)) void this.#hearsay.check(told);
+        onHearsay: (reported) => {
+          if (isNewer(reported, host.later)) void this.#hearsay.check(reported);
         },
       },
     );
@@ -333,7 +333,7 @@ class ProposerProcess implements RunningProposer {
     const { machine } = this.node;
     const leader = machine.leaderOf(log);
     if (leader !== this.#config.id) return leader;
-    return this.#reachesAcceptors() === true && machine.quorum.isPhase2(this.links.acceptors.heard)
+    return this.#reachesAcceptors() === true && machine.quorum.isPhase2(this.links.acceptors.responsive)
       ? leader
       : undefined;
   }
@@ -371,9 +371,9 @@ class ProposerProcess implements RunningProposer {
       led: () => machine.ledCount,
       peersAlive: () => node.livePeers().length,
       // The connection to a paused acceptor stays open, so these count only acceptors that answer heartbeats.
-      acceptorsConnected: () => bitCount(links.acceptors.heard),
-      isConnected: (position) => (links.acceptors.heard & (1 << position)) !== 0,
-      hasQuorum: (phase) => machine.quorum[phase === 'prepare' ? 'isPhase1' : 'isPhase2'](links.acceptors.heard),
+      acceptorsConnected: () => bitCount(links.acceptors.responsive),
+      isConnected: (position) => (links.acceptors.responsive & (1 << position)) !== 0,
+      hasQuorum: (phase) => machine.quorum[phase === 'prepare' ? 'isPhase1' : 'isPhase2'](links.acceptors.responsive),
       stoppedLogs: () => machine.stopped.size,
       learnersReachable: () => links.learners.reachable,
     });

@@ -4,7 +4,7 @@ import { readdir, rm, stat, writeFile } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
 import { diskErrorCode } from '../../base/disk.ts';
 import { SynodError } from '../../base/errors.ts';
-import { isNoMatter } from '../../base/no-matter.ts';
+import { isSystemFile } from '../../base/system-files.ts';
 import { folderError } from '../../process/disk-error.ts';
 import { makeFolder, replaceFileWith, syncFolder } from '../../process/files.ts';
 import type { Content, StoredFile, Target } from './port.ts';
@@ -71,7 +71,7 @@ export function folderTarget(path: string): Target {
     async list(): Promise<StoredFile[]> {
       try {
         const all = (await unlessMissing(readdir(folder))) ?? [];
-        const names = all.filter((name) => !name.startsWith('.') && !isNoMatter(name)).sort();
+        const names = all.filter((name) => !name.startsWith('.') && !isSystemFile(name)).sort();
         const files: StoredFile[] = [];
         for (let at = 0; at < names.length; at += STATS_AT_ONCE)
           files.push(...(await Promise.all(names.slice(at, at + STATS_AT_ONCE).map(fileOf))).flat());

@@ -11,7 +11,7 @@ import { clientHeader } from '../../client/client.ts';
 import { ClientError } from '../../client/index.ts';
 import type { TlsFiles } from '../../client/index.ts';
 import { securedBy } from '../../client/tls.ts';
-import type { Newcomer, Wish } from '../../reconfiguration/plan.ts';
+import type { Newcomer, RequestedChange } from '../../reconfiguration/plan.ts';
 import { positionIn } from '../../membership/configuration.ts';
 import type { Configuration } from '../../membership/configuration.ts';
 import { connect } from '../../rpc/connection.ts';
@@ -32,7 +32,7 @@ import type { Holding } from '../diagnosis/durability.ts';
 import { shellText } from '../text.ts';
 import { believed } from '../later.ts';
 
-export type { Wish } from '../../reconfiguration/plan.ts';
+export type { RequestedChange as Wish } from '../../reconfiguration/plan.ts';
 
 export interface AcceptorsOptions {
   /** Addresses of acceptors, which need not be members. The other acceptors are discovered through them. */

@@ -92,7 +92,7 @@ export function isLastChange(view: View, { replace = [], add = [], remove = [], 
   const previous = previousOf(view, present);
   if (previous === undefined) return false;
   if (replace.length + add.length + remove.length === 0 && previous.quorum === present.quorum) return false;
-  const cameIn = ({ acceptor, address }: NonNullable<Wish['add']>[number]): boolean =>
+  const cameIn = ({ acceptor, address }: NonNullable<RequestedChange['add']>[number]): boolean =>
     present.members.some(
       (member) =>
         member.acceptor === acceptor &&

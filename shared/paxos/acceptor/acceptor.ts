@@ -10,9 +10,9 @@ import type { Machine, Moment } from '../../base/step.ts';
 import { compareBallots, isFast, isInherited, sameBallot, type Owner } from '../ballot.ts';
 import { ENDED_TIP } from '../messages.ts';
 import type { Accept, Any, Fetch, Prepare, RejectReason, TipQuestion } from '../messages.ts';
-import { handOverOf, inherit, outlivesClosing } from './inheritance.ts';
-import { acceptedAt, headOf, isLedByOther, newLog, noteChosen, notFast, open, pageOf } from './log.ts';
-import { raise, raiseWatermark, votesOf, watermarkAfter, type LogRecord } from './log.ts';
+import { handOverRequest, inherit, outlivesClosing } from './inheritance.ts';
+import { acceptedAt, headOf, isLedByOther, newLog, noteChosen, notFast, openFastVoting, firstPage } from './log.ts';
+import { raisePromise, raiseWatermark, votesOf, watermarkAfter, type LogRecord } from './log.ts';
 import { OldVotes, type Loaded } from './old-votes.ts';
 import { Output } from './output.ts';
 import { AcceptorState } from './state.ts';
@@ -24,7 +24,7 @@ export type { AcceptorLogStatus } from './log.ts';
 export type { AcceptorEffect, AcceptorEvent, AcceptorOptions } from './types.ts';
 
 /** How long after its grace period a proposer is remembered. Milliseconds. */
-const HEARD_MS = 60_000;
+const FORGET_PROPOSER_MS = 60_000;
 
 type FromProposer = AcceptorEvent & { kind: 'proposer' };
 type FromLearner = AcceptorEvent & { kind: 'learner' };
@@ -37,7 +37,7 @@ export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
   readonly #oldVotes: OldVotes;
   readonly #trimming: Trimming;
   /** When each start of a proposer was last heard from, and on which stream, by owner. */
-  readonly #heard = new Map<string, { readonly at: number; readonly stream: string }>();
+  readonly #lastSeen = new Map<string, { readonly at: number; readonly stream: string }>();
   #isClosed = false;
   #now = 0;
 
@@ -80,7 +80,7 @@ export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
     if (isLed) log.overrideAt = this.#now;
     this.#out.persist({ kind: 'promise', log: log.name, ballot, lead });
     assert(compareBallots(ballot, log.promised) > 0, 'R1', () => `${log.name}: a promise does not grow`);
-    raise(this.state.keep(log), ballot, lead);
+    raisePromise(this.state.keep(log), ballot, lead);
     this.#out.note({ kind: 'promised', log: log.name, ballot, purpose });
     this.#report(event, log, prepare, loaded);
   }
@@ -91,7 +91,7 @@ export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
     const end = Math.min(prepare.to ?? Infinity, log.highest + 1);
     const votes = this.#oldVotes.votesFor(event, log, from, end, loaded);
     if (votes === undefined) return;
-    const page = pageOf(votes.ranges, this.#options.pageBytes);
+    const page = firstPage(votes.ranges, this.#options.pageBytes);
     let until = page.until ?? (votes.end < end ? votes.end : undefined);
     // R10: a page states its range, so that the reply to a shorter question is never taken for that to a longer one.
     if (until === undefined && end <= log.highest) until = Math.max(from, end);
@@ -179,7 +179,7 @@ export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
     if (log.openFrom === undefined) {
       if (!this.#fits(log, 0)) return this.#out.reject(from, any, 'space', log);
       this.#out.persist({ kind: 'any', log: log.name, ballot: any.ballot, from: any.from });
-      open(log, any.from);
+      openFastVoting(log, any.from);
       this.#out.note({ kind: 'opened', log: log.name, ballot: any.ballot, from: any.from });
     }
     log.opener = from;
@@ -197,7 +197,7 @@ export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
 
   /** Whether a leader other than the asker was heard from within its grace period, from the start that the promise names. */
   #hasLiveLeader(log: LogRecord, asker: Owner): boolean {
-    const at = this.#heard.get(ownerKey(log.promised))?.at ?? -Infinity;
+    const at = this.#lastSeen.get(ownerKey(log.promised))?.at ?? -Infinity;
     return isLedByOther(log, asker) && this.#now - at < this.#options.graceMs;
   }
 
@@ -213,7 +213,7 @@ export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
     if (from < end) {
       const votes = this.#oldVotes.votesFor(event, log, from, end, loaded);
       if (votes === undefined) return;
-      const page = pageOf(votes.ranges, fetch.values ? this.#options.pageBytes : Infinity);
+      const page = firstPage(votes.ranges, fetch.values ? this.#options.pageBytes : Infinity);
       until = page.until ?? (votes.end < end ? votes.end : until);
       // R17: an inherited value is no vote of this acceptor.
       for (const { from: first, value } of page.ranges.filter((each) => !isInherited(each.value.ballot)))
@@ -240,7 +240,7 @@ export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
       case 'proposer':
         return this.#onProposer(event, loaded);
       case 'proposer-gone':
-        return void this.#heard.delete(ownerKey(event.owner));
+        return void this.#lastSeen.delete(ownerKey(event.owner));
       case 'learner':
         return this.#onLearner(event, loaded);
       case 'learner-joined':
@@ -255,8 +255,8 @@ export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
       }
       case 'tick':
         // A proposer that calls without a session is never reported gone.
-        for (const [owner, { at }] of this.#heard)
-          if (this.#now - at > this.#options.graceMs + HEARD_MS) this.#heard.delete(owner);
+        for (const [owner, { at }] of this.#lastSeen)
+          if (this.#now - at > this.#options.graceMs + FORGET_PROPOSER_MS) this.#lastSeen.delete(owner);
         return this.#trimming.tick(this.#now);
       case 'pause-trimming':
         return this.#trimming.pauseUntil(this.#now + event.ms);
@@ -266,7 +266,7 @@ export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
         this.#isClosed = true;
         return;
       case 'hand-over': {
-        const asked = handOverOf(event.log, event.slot);
+        const asked = handOverRequest(event.log, event.slot);
         if (this.state.isEnded(event.log)) return out.reject(event.from, asked, 'ended');
         return this.#report(event, this.state.logs.get(event.log) ?? newLog(event.log), asked, loaded);
       }
@@ -279,7 +279,7 @@ export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
 
   #onProposer(event: FromProposer, loaded: Loaded | undefined): void {
     // Work that was postponed is no sign of life.
-    if (loaded === undefined) this.#heard.set(ownerKey(event.owner), { at: this.#now, stream: event.from });
+    if (loaded === undefined) this.#lastSeen.set(ownerKey(event.owner), { at: this.#now, stream: event.from });
     const { message } = event;
     const isAsking = message.kind === 'prepare' || message.kind === 'accept' || message.kind === 'any';
     if (isAsking && this.state.isEnded(message.log)) return this.#out.reject(event.from, message, 'ended');
@@ -320,7 +320,7 @@ export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
         return this.#trimming.onHeld(event.disk, message);
       case 'ended': {
         const log = this.#trimming.onEnded(event.from, event.disk, message.log);
-        const leader = log && this.#heard.get(ownerKey(log.promised));
+        const leader = log && this.#lastSeen.get(ownerKey(log.promised));
         if (log === undefined || leader === undefined) return;
         // A leader at rest would never ask, and go on to say that it leads the log.
         return this.#out.reject(leader.stream, { kind: 'prepare', log: log.name, ballot: log.promised }, 'ended');

@@ -37,7 +37,7 @@ export function outlivesClosing({ kind }: AcceptorEvent): boolean {
 }
 
 /** What is handed over is the answer to this question, which promises nothing. */
-export function handOverOf(log: string, from: number): Prepare {
+export function handOverRequest(log: string, from: number): Prepare {
   const rest = { purpose: 'finish', fromWatermark: false, override: false, ask: false } as const;
   return { kind: 'prepare', log, ballot: BALLOT_ZERO, from, to: undefined, ...rest };
 }
@@ -52,7 +52,7 @@ export function fromClosed(
   from: number,
   bytesMax: number,
 ): Window {
-  return windowOf([...pages.values()], from, bytesMax, (start, end) => {
+  return makeWindow([...pages.values()], from, bytesMax, (start, end) => {
     const phase1 = new Phase1(ABOVE_ALL, quorum, from, false, end);
     for (const [position, page] of pages) phase1.onPromised(position, page);
     return phase1.choose(start, end);
@@ -64,14 +64,14 @@ export function fromClosed(
  * chosen before, they are for that value, and elsewhere any value may be inherited.
  */
 export function fromComplete(page: Promised, from: number, bytesMax: number): Window {
-  return windowOf([page], from, bytesMax, () =>
+  return makeWindow([page], from, bytesMax, () =>
     page.votes.map(({ first, batch }) => ({ from: first, to: first + batch.count, batch })),
   );
 }
 
 type Values = Pick<Found, 'from' | 'to' | 'batch'>;
 
-function windowOf(
+function makeWindow(
   pages: readonly Promised[],
   from: number,
   bytesMax: number,
@@ -83,14 +83,16 @@ function windowOf(
   const start = Math.max(from, floor);
   const until = Math.min(...pages.map((page) => page.until ?? Infinity));
   const end = Math.min(until, greatest('highest') + 1);
-  const votes = joined(start < end ? valuesOf(start, end) : [], bytesMax).map(({ first, batch }): AcceptorRecord => ({
-    kind: 'vote',
-    log,
-    ballot: INHERITED,
-    first,
-    batch,
-    watermark,
-  }));
+  const votes = joinAdjacent(start < end ? valuesOf(start, end) : [], bytesMax).map(
+    ({ first, batch }): AcceptorRecord => ({
+      kind: 'vote',
+      log,
+      ballot: INHERITED,
+      first,
+      batch,
+      watermark,
+    }),
+  );
   const ends = { highest: floor - 1, voted: undefined, watermark: floor, floor };
   const partial: AcceptorRecord = { kind: 'log', log, promised: BALLOT_ZERO, state: 'closed', ...ends };
   return {
@@ -100,7 +102,7 @@ function windowOf(
 }
 
 /** Neighbours in one batch, up to the limits of a record. */
-function joined(values: readonly Values[], bytesMax: number): { first: number; batch: Batch }[] {
+function joinAdjacent(values: readonly Values[], bytesMax: number): { first: number; batch: Batch }[] {
   const runs: { first: number; to: number; batches: Batch[] }[] = [];
   for (const { from, to, batch } of values) {
     if (batch === undefined) continue;

@@ -64,7 +64,10 @@ export interface LogRecord {
 
 export function newVotes(): RangeMap<Vote> {
   // A view of what is left would keep the values that were replaced, which nothing counts.
-  return new RangeMap<Vote>((vote, from, to) => ({ ballot: vote.ballot, batch: vote.batch.slice(from, to).kept() }));
+  return new RangeMap<Vote>((vote, from, to) => ({
+    ballot: vote.ballot,
+    batch: vote.batch.slice(from, to).detached(),
+  }));
 }
 
 /** A log without any record: open for fast voting at ballot zero, like every log before its first Prepare. */
@@ -108,7 +111,7 @@ interface Range {
 export const PAGE_VOTES_MAX = 5_000;
 
 /** The first ranges whose values fit into so many bytes, one at least and `PAGE_VOTES_MAX` at most, and where the next one begins if there are more. */
-export function pageOf(
+export function firstPage(
   ranges: readonly Range[],
   bytesMax: number,
 ): { readonly ranges: readonly Range[]; readonly until: number | undefined } {
@@ -140,7 +143,7 @@ export function headOf(log: LogRecord): ToLearner {
 }
 
 /** Raises the promise of the log. Fast voting ends with the promise that it was opened at. */
-export function raise(log: LogRecord, ballot: Ballot, lead: boolean): void {
+export function raisePromise(log: LogRecord, ballot: Ballot, lead: boolean): void {
   log.promised = ballot;
   log.state = lead ? 'led' : 'closed';
   log.openFrom = undefined;
@@ -156,7 +159,7 @@ export function isLedByOther(log: LogRecord, asker: Owner): boolean {
 }
 
 /** Whether the log is open for fast voting at the promised ballot from this slot on. */
-export function open(log: LogRecord, from: number): void {
+export function openFastVoting(log: LogRecord, from: number): void {
   log.state = 'open';
   log.openFrom = from;
 }
@@ -165,7 +168,7 @@ export function open(log: LogRecord, from: number): void {
  * The ballot that a reject names: the greatest one promised or voted here. A slot that was recovered at the successor of the open fast
  * ballot leaves the other slots open, and the refused proposer continues there. Therefore it is told the fast ballot, not the successor.
  */
-export function higherOf({ promised, voted, openFrom }: LogRecord): Ballot {
+export function blockingBallot({ promised, voted, openFrom }: LogRecord): Ballot {
   return openFrom !== undefined && sameBallot(voted, successor(promised)) ? promised : maxBallot(promised, voted);
 }
 
@@ -194,12 +197,12 @@ export function acceptedAt(log: LogRecord, ballot: Ballot, first: number, batch:
  * The watermark once a proposer has told one. It counts up to the last vote here, or to `voted`, the end of what is being voted for: a log
  * that is partly inherited must not seem to reach further than it does. A lower watermark is always safe: leaders propose again what they find.
  */
-export function watermarkAfter(log: LogRecord, told: number, voted: number): number {
-  return Math.max(log.watermark, Math.min(told, Math.max(log.highest + 1, voted)));
+export function watermarkAfter(log: LogRecord, reported: number, voted: number): number {
+  return Math.max(log.watermark, Math.min(reported, Math.max(log.highest + 1, voted)));
 }
 
-export function raiseWatermark(log: LogRecord, told: number): void {
-  log.watermark = watermarkAfter(log, told, 0);
+export function raiseWatermark(log: LogRecord, reported: number): void {
+  log.watermark = watermarkAfter(log, reported, 0);
   // Chosen values are read from the journal by the few members that still need them.
   log.votes.dropBelow(log.watermark);
 }

@@ -156,5 +156,5 @@ export class OldVotes {
 /** The values of an Accept are a view of its frame, which can be far larger than they are. */
 function withoutFrame(event: AcceptorEvent): AcceptorEvent {
   if (event.kind !== 'proposer' || event.message.kind !== 'accept') return event;
-  return { ...event, message: { ...event.message, batch: event.message.batch.kept() } };
+  return { ...event, message: { ...event.message, batch: event.message.batch.detached() } };
 }

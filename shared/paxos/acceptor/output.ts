@@ -11,7 +11,7 @@ import type {
   ToLearner,
 } from '../messages.ts';
 import type { Note } from '../notes.ts';
-import { higherOf, type LogRecord } from './log.ts';
+import { blockingBallot, type LogRecord } from './log.ts';
 import type { AcceptorEffect } from './types.ts';
 
 /** Maximum size of a journal record beyond its values. */
@@ -72,7 +72,7 @@ export class Output {
 
   /** `voted`: the value that came first at a fast ballot. */
   reject(to: string, asked: Request, reason: RejectReason, log?: LogRecord, voted?: Uint8Array): void {
-    const promised = log === undefined ? BALLOT_ZERO : higherOf(log);
+    const promised = log === undefined ? BALLOT_ZERO : blockingBallot(log);
     this.reply(to, {
       kind: 'rejected',
       log: asked.log,

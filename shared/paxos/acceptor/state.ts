@@ -6,7 +6,7 @@ import { compareBallots, isInherited, maxBallot, sameBallot } from '../ballot.ts
 import type { AcceptorRecord, RecordedLearner } from '../messages.ts';
 import { ANY_TWO_DISKS } from './holders.ts';
 import type { HolderRule } from './holders.ts';
-import { isPartial, newLog, open, raise, raiseWatermark, restoreHead, statusOf } from './log.ts';
+import { isPartial, newLog, openFastVoting, raisePromise, raiseWatermark, restoreHead, statusOf } from './log.ts';
 import type { AcceptorLogStatus, LogRecord } from './log.ts';
 
 type VoteRecord = AcceptorRecord & { kind: 'vote' };
@@ -28,7 +28,7 @@ export class AcceptorState {
     /** Bytes of all votes in the journal, as far as this start knows them. */
     written: 0,
     /** The weight of the votes that are still needed. */
-    kept: 0,
+    liveWeight: 0,
   };
 
   get logs(): ReadonlyMap<string, LogRecord> {
@@ -82,7 +82,7 @@ export class AcceptorState {
 
   end(name: string): void {
     this.tombstones.add(tombstoneOf(name));
-    this.totals.kept -= this.#logs.get(name)?.index.weight ?? 0;
+    this.totals.liveWeight -= this.#logs.get(name)?.index.weight ?? 0;
     if (this.#logs.delete(name) && name.startsWith(RESERVED_LOG_PREFIX)) this.totals.own--;
   }
 
@@ -93,7 +93,7 @@ export class AcceptorState {
     if (first < log.watermark) log.oldVotesVersion++;
     const from = Math.max(first, log.watermark);
     // The last vote of an idle log may stay for good, and its frame has the values of other logs, too.
-    if (from < end) log.votes.set(from, end, { ballot, batch: batch.slice(from - first, batch.count).kept() });
+    if (from < end) log.votes.set(from, end, { ballot, batch: batch.slice(from - first, batch.count).detached() });
     log.highest = Math.max(log.highest, end - 1);
     log.voted = maxBallot(log.voted, ballot);
     // R17: it votes in a partial log only if nothing was chosen there before. What comes late must not replace the vote.
@@ -105,7 +105,7 @@ export class AcceptorState {
     const before = index.weight;
     index.add(position, first, first + batch.count, batch.bytes.length, this.totals.written);
     this.totals.written += batch.bytes.length;
-    this.totals.kept += index.weight - before;
+    this.totals.liveWeight += index.weight - before;
   }
 
   /** The votes below the floor are no longer needed, in memory or in the journal. */
@@ -116,7 +116,7 @@ export class AcceptorState {
     raiseWatermark(log, log.floor);
     const before = log.index.weight;
     log.index.dropBelow(log.floor);
-    this.totals.kept += log.index.weight - before;
+    this.totals.liveWeight += log.index.weight - before;
   }
 
   recordLearner({ learner, disk }: RecordedLearner): void {
@@ -138,10 +138,10 @@ export class AcceptorState {
     const log = this.#logs.get(record.log) ?? this.keep(newLog(record.log));
     switch (record.kind) {
       case 'promise':
-        if (compareBallots(record.ballot, log.promised) > 0) raise(log, record.ballot, record.lead);
+        if (compareBallots(record.ballot, log.promised) > 0) raisePromise(log, record.ballot, record.lead);
         return;
       case 'any':
-        if (sameBallot(record.ballot, log.promised)) open(log, record.from);
+        if (sameBallot(record.ballot, log.promised)) openFastVoting(log, record.from);
         return;
       case 'vote':
         assert(position !== undefined, 'R6', () => 'a vote at the head of a segment');

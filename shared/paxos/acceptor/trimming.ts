@@ -5,7 +5,7 @@ import type { HolderRule } from './holders.ts';
 import type { LogRecord } from './log.ts';
 import type { Output } from './output.ts';
 import type { AcceptorState } from './state.ts';
-import type { AcceptorOptions, Returned } from './types.ts';
+import type { AcceptorOptions, JoinedLearner } from './types.ts';
 
 export class Trimming {
   /** The journal may have dropped what is below this position. */
@@ -30,7 +30,7 @@ export class Trimming {
   }
 
   /** Its disk counts again, and its disk before does not. It tells anew what it holds: an older copy may hold less. */
-  onJoined({ disk, learner }: Returned): void {
+  onJoined({ disk, learner }: JoinedLearner): void {
     const before = learner === undefined ? disk : this.#state.learnerDisks.get(learner);
     for (const each of new Set([disk, before ?? disk])) this.#dropReports(each);
     if (learner === undefined || before === disk) return;

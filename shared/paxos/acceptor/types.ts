@@ -50,7 +50,7 @@ export const ACCEPTOR_DEFAULTS: AcceptorOptions = {
 };
 
 /** A learner that has connected. */
-export interface Returned {
+export interface JoinedLearner {
   readonly disk: string;
   /** Its number. Without one, its disk is not recorded. */
   readonly learner?: number | undefined;
@@ -61,7 +61,7 @@ export type AcceptorEvent =
   | { readonly kind: 'proposer'; readonly from: string; readonly owner: Owner; readonly message: ToAcceptor }
   | { readonly kind: 'proposer-gone'; readonly owner: Owner }
   | { readonly kind: 'learner'; readonly from: string; readonly disk: string; readonly message: LearnerToAcceptor }
-  | ({ readonly kind: 'learner-joined'; readonly from: string } & Returned)
+  | ({ readonly kind: 'learner-joined'; readonly from: string } & JoinedLearner)
   | { readonly kind: 'question'; readonly from: string; readonly message: TipQuestion }
   /** Without votes: the load has waited too long, and nothing was read (R14). */
   | { readonly kind: 'loaded'; readonly id: number; readonly votes: readonly VoteRange[] | undefined }

@@ -36,7 +36,7 @@ export class FastDecree implements Attempt {
   #path: Path = 'fast';
   result: AttemptResult | undefined;
   /** The value went out at ballot zero: this attempt never proposes another one. */
-  readonly #isOut: boolean;
+  readonly #sentFast: boolean;
   readonly #current: () => Uint8Array;
 
   /** `current` gives the value of a proposal that still waits. It is used where `entry` never went out. */
@@ -50,8 +50,8 @@ export class FastDecree implements Attempt {
     this.#votes = new FastVotes(ctx.quorum);
     this.#votes.expect(this.#identity, entry);
     // Nothing is sent at ballot zero where the connected acceptors are no fast quorum.
-    this.#isOut = this.#isOpen;
-    if (!this.#isOut) {
+    this.#sentFast = this.#isOpen;
+    if (!this.#sentFast) {
       this.#recover();
       return;
     }
@@ -60,7 +60,7 @@ export class FastDecree implements Attempt {
   }
 
   get sent(): boolean {
-    return this.#isOut || this.#round?.sent === true;
+    return this.#sentFast || this.#round?.sent === true;
   }
 
   get ballot(): Ballot | undefined {
@@ -147,7 +147,7 @@ export class FastDecree implements Attempt {
 
   #beginRound(): void {
     if (this.#recoverAt === undefined || this.#ctx.now < this.#recoverAt) return;
-    const entry = this.#isOut ? (): Uint8Array => this.#entry : this.#current;
+    const entry = this.#sentFast ? (): Uint8Array => this.#entry : this.#current;
     this.#round = new Round(this.#ctx, this.log, { kind: 'decree', entry }, SLOT);
   }
 
@@ -159,7 +159,7 @@ export class FastDecree implements Attempt {
       this.result = ended;
       return;
     }
-    const tries = ended.tries + (this.#isOut ? 1 : 0);
+    const tries = ended.tries + (this.#sentFast ? 1 : 0);
     this.#end({ ...ended, tries, path: this.#path }, this.#path === 'recovered' ? 'recovered' : 'fallback');
   }
 

@@ -23,7 +23,7 @@ import { identityOf } from '../identity.ts';
 import type { Accepted, Rejected } from '../messages.ts';
 import type { FastLeft, FastOutcome } from '../notes.ts';
 import type { Path } from '../peers.ts';
-import { answer, judged, tell } from '../proposer/proposals.ts';
+import { answer, judged, reportProgress } from '../proposer/proposals.ts';
 import { note, sendTo, sentIn, type Admission, type Context, type Proposal } from '../proposer/context.ts';
 import { FastVotes, noteVotes } from './votes.ts';
 
@@ -145,7 +145,7 @@ export class FastLog {
 
   /** The log could not be opened: the proposals that waited for that go to a leader. */
   onNotOpened(): void {
-    if (this.#flight === undefined && this.#queue.length > 0) this.#leave('led', 'classic');
+    if (this.#flight === undefined && this.#queue.length > 0) this.#fallBackToLeader('led', 'classic');
   }
 
   #send(proposal: Proposal): void {
@@ -169,7 +169,7 @@ export class FastLog {
     };
     flight.votes.expect(identity, proposal.entries.first);
     this.#flight = flight;
-    if (!this.#isOpen(flight) || slot >= LIMITS.slotsMax) return this.#leave('unreachable', 'classic');
+    if (!this.#isOpen(flight) || slot >= LIMITS.slotsMax) return this.#fallBackToLeader('unreachable', 'classic');
     sentIn(proposal, slot);
     const batch = proposal.entries;
     sendTo(ctx, undefined, { kind: 'accept', log: this.log, ballot, first: slot, batch, watermark: this.#watermark });
@@ -211,7 +211,8 @@ export class FastLog {
     if (flight.votes.add(acceptor, identity, value)) {
       note(this.#ctx, { kind: 'accept-rtt', acceptor, ms: this.#ctx.now - flight.since });
       const { proposal, ballot, slot } = flight;
-      if (identity === flight.identity) tell(this.#ctx, proposal, { kind: 'accepted', acceptor, ballot, slot });
+      if (identity === flight.identity)
+        reportProgress(this.#ctx, proposal, { kind: 'accepted', acceptor, ballot, slot });
     }
     this.#count(flight);
   }
@@ -222,7 +223,7 @@ export class FastLog {
     if (chosen?.[0] === flight.identity) return this.#won(flight);
     const other = chosen?.[1];
     if (other !== undefined) return this.#lost(flight, other);
-    if (!this.#isOpen(flight)) this.#blocked(flight);
+    if (!this.#isOpen(flight)) this.#onNoFastQuorum(flight);
   }
 
   /** Whether some value can still get a fast quorum in the slot. */
@@ -232,7 +233,7 @@ export class FastLog {
 
   /** A fast quorum voted for the own value. */
   #won(flight: Flight): void {
-    this.#saw(false);
+    this.#recordSlot(false);
     noteVotes(this.#ctx, 'reached', { log: this.log, ballot: flight.ballot, since: flight.since }, flight.slot);
     this.#next = Math.max(this.#next, flight.slot + 1);
     // R12: the table has every slot below. Otherwise a learner that applied the slot says what became of the proposal.
@@ -242,16 +243,16 @@ export class FastLog {
     this.#feed(flight.slot, proposal.entries.first);
     // R15: it was sent once, to this slot, and has no effect there.
     if (verdict.kind === 'refused' && !proposal.retry) proposal.sent = false;
-    this.#tell(flight, verdict, 'fast');
+    this.#answer(flight, verdict, 'fast');
   }
 
   /** A fast quorum voted for the value of another proposer: the own value goes to the next slot. */
   #lost(flight: Flight, value: Uint8Array): void {
-    this.#saw(false);
+    this.#recordSlot(false);
     if (this.#admission !== undefined && this.#fed === flight.slot) this.#feed(flight.slot, value);
     // Others may be several slots ahead: they are passed over at once, not one by one.
     this.#next = Math.max(this.#next, flight.slot + 1, flight.highest + 1);
-    this.#again(flight);
+    this.#retryInNextSlot(flight);
   }
 
   #feed(slot: number, value: Uint8Array): void {
@@ -261,7 +262,7 @@ export class FastLog {
   }
 
   /** Sends the value again, in the next slot. A second sending is marked as a retry (R12). */
-  #again({ proposal }: Flight): void {
+  #retryInNextSlot({ proposal }: Flight): void {
     proposal.retry = true;
     this.#flight = undefined;
     if (proposal.done) return this.#pump();
@@ -269,11 +270,11 @@ export class FastLog {
   }
 
   /** No value can get a fast quorum in this slot at this ballot. */
-  #blocked(flight: Flight): void {
+  #onNoFastQuorum(flight: Flight): void {
     const voted = flight.votes.voted.length;
     const { promised, open, ballot, slot, isTaken } = flight;
     const isCollision = voted > 1 || isTaken;
-    this.#saw(isCollision);
+    this.#recordSlot(isCollision);
     if (voted > 1) this.#noteCollision(flight);
     const order = open === undefined ? -1 : compareBallots(open, ballot);
     // An acceptor that did not hear of the opening, and voted in a recovered slot, names the successor of the open
@@ -287,15 +288,15 @@ export class FastLog {
       this.#ballot = open;
       this.#next = Math.max(flight.highest + 1, this.#watermark);
       this.#fed = -1;
-      return this.#again(flight);
+      return this.#retryInNextSlot(flight);
     }
     const path = isCollision ? 'recovered' : 'classic';
-    if (this.#tooManyCollided()) return this.#leave('collided', path);
+    if (this.#tooManyCollided()) return this.#fallBackToLeader('collided', path);
     // The opener sees the same votes, and recovers the slot.
     if (isCollision && this.#hasOpener(ballot)) return this.#resolve(flight, path);
     const isOpening = !isOpen && isFast(promised) && compareBallots(promised, ballot) > 0;
     const why = isCollision ? 'collided' : flight.out === 0 ? 'unreachable' : 'led';
-    this.#leave(why, path, isOpening ? promised.proposer : undefined);
+    this.#fallBackToLeader(why, path, isOpening ? promised.proposer : undefined);
   }
 
   #noteCollision({ ballot, slot, since }: Flight): void {
@@ -310,7 +311,7 @@ export class FastLog {
     return ballot.round > 0 && this.#ctx.options.fastRecovery === 'coordinated';
   }
 
-  #saw(isCollision: boolean): void {
+  #recordSlot(isCollision: boolean): void {
     this.#collided.push(isCollision);
     if (this.#collided.length > WINDOW) this.#collided.shift();
   }
@@ -346,11 +347,11 @@ export class FastLog {
   /** The table is complete past the flight's slot. */
   #decide(flight: Flight, admission: Admission, path: Path): void {
     const verdict = admission.check(flight.proposal.entries.first);
-    if (verdict.kind === 'new') return this.#again(flight);
-    this.#tell(flight, verdict, path);
+    if (verdict.kind === 'new') return this.#retryInNextSlot(flight);
+    this.#answer(flight, verdict, path);
   }
 
-  #tell(flight: Flight, verdict: ReturnType<Admission['check']>, path: Path): void {
+  #answer(flight: Flight, verdict: ReturnType<Admission['check']>, path: Path): void {
     const { proposal, slot, ballot } = flight;
     this.#flight = undefined;
     if (!proposal.done) {
@@ -378,7 +379,7 @@ export class FastLog {
   // ── leaving ────────────────────────────────────────────────────────────────────────────────────────────────────────
 
   /** The value in flight and all proposals that wait go to a leader. */
-  #leave(why: FastLeft, path: Path, opener?: number): void {
+  #fallBackToLeader(why: FastLeft, path: Path, opener?: number): void {
     const flight = this.#flight;
     this.#flight = undefined;
     const waiting = [...(flight === undefined ? [] : [flight.proposal]), ...this.#queue.drain()];
@@ -417,10 +418,10 @@ export class FastLog {
       if (now - flight.since < options.fastMs && this.#isOpen(flight)) return;
       // The opener decides by the votes that came.
       if (flight.votes.voters !== 0 && this.#hasOpener(flight.ballot)) return this.#resolve(flight, 'recovered');
-      return this.#blocked(flight);
+      return this.#onNoFastQuorum(flight);
     }
     if (now - resolving.since >= 3 * options.fastMs)
-      return this.#leave('unknown', resolving.path === 'fast' ? 'classic' : resolving.path);
+      return this.#fallBackToLeader('unknown', resolving.path === 'fast' ? 'classic' : resolving.path);
     if (now - resolving.askedAt < options.fastMs / 4) return;
     resolving.askedAt = now;
     this.#ctx.out.push({ kind: 'load-sessions', log: this.log, slot: flight.slot + 1 });

@@ -16,7 +16,7 @@ import { Opener } from './opener.ts';
 const IDLE_MS = 10_000;
 
 /** A log that should be open for fast voting, because FAST proposals for it go to a leader. */
-interface Wish {
+interface OpenRequest {
   /** When the last of them did. */
   askedAt: number;
   waitMs: number;
@@ -31,7 +31,7 @@ export class FastLogs {
   readonly #logs = new Map<string, FastLog>();
   /** Logs that this proposer opened, or is opening. */
   readonly #openers = new Map<string, Opener>();
-  readonly #wishes = new Map<string, Wish>();
+  readonly #openRequests = new Map<string, OpenRequest>();
   /** Logs whose leader here resigns so that they can be opened. */
   readonly #resigning = new Set<string>();
   #measuredBytes = 0;
@@ -51,7 +51,7 @@ export class FastLogs {
     const isFree = leader === undefined || (leader.state === 'idle' && leader.queued === 0);
     if (isFree && this.#election.ledBy(log) === undefined) return this.#log(log).propose(proposal);
     proposal.path = 'classic';
-    this.#wish(log);
+    this.#requestOpening(log);
     this.#proposers.enqueue(proposal);
   }
 
@@ -61,7 +61,7 @@ export class FastLogs {
    */
   onForwarded(proposal: Proposal): void {
     const { log } = proposal;
-    this.#wish(log);
+    this.#requestOpening(log);
     if (this.#openers.has(log) && (this.#proposers.find(log)?.state ?? 'idle') === 'idle')
       this.#log(log).propose(proposal);
     else this.#proposers.enqueue(proposal);
@@ -72,7 +72,7 @@ export class FastLogs {
     if (known !== undefined) return known;
     const log = new FastLog(this.#ctx, name, {
       toLeader: (proposals, why, opener) => {
-        this.#wish(name);
+        this.#requestOpening(name);
         if (why === 'collided') this.#postpone(name);
         // What is known of the log is not true any more.
         this.#logs.delete(name);
@@ -145,8 +145,8 @@ export class FastLogs {
       else if (this.#logs.has(name)) this.#measuredBytes += log.tableBytes;
     }
     this.#fitTables(options.tableBytesMax / 2);
-    for (const [name, { askedAt, waitMs }] of this.#wishes)
-      if (now - askedAt >= Math.max(IDLE_MS, 2 * waitMs)) this.#wishes.delete(name);
+    for (const [name, { askedAt, waitMs }] of this.#openRequests)
+      if (now - askedAt >= Math.max(IDLE_MS, 2 * waitMs)) this.#openRequests.delete(name);
     if (!this.#ctx.isDraining) this.#beginOpening();
   }
 
@@ -173,7 +173,7 @@ export class FastLogs {
   drop(log: string): void {
     this.#logs.delete(log);
     this.#openers.delete(log);
-    this.#wishes.delete(log);
+    this.#openRequests.delete(log);
   }
 
   /** Forgets all logs and their openings. */
@@ -184,26 +184,26 @@ export class FastLogs {
   // ── from a leader to fast voting ───────────────────────────────────────────────────────────────────────────────────
 
   /** A FAST proposal goes to a leader: one day the log should be open for such proposals. */
-  #wish(log: string): void {
+  #requestOpening(log: string): void {
     const { now, options } = this.#ctx;
-    const wish = this.#wishes.get(log);
+    const request = this.#openRequests.get(log);
     const waitMs = options.fastWaitMsMin;
-    if (wish === undefined) this.#wishes.set(log, { askedAt: now, waitMs, notBefore: now + waitMs });
-    else wish.askedAt = now;
+    if (request === undefined) this.#openRequests.set(log, { askedAt: now, waitMs, notBefore: now + waitMs });
+    else request.askedAt = now;
   }
 
   #postpone(log: string): void {
-    const wish = this.#wishes.get(log);
-    if (wish === undefined) return;
-    wish.waitMs = Math.min(this.#ctx.options.fastWaitMsMax, 2 * wish.waitMs);
-    wish.notBefore = this.#ctx.now + wish.waitMs;
+    const request = this.#openRequests.get(log);
+    if (request === undefined) return;
+    request.waitMs = Math.min(this.#ctx.options.fastWaitMsMax, 2 * request.waitMs);
+    request.notBefore = this.#ctx.now + request.waitMs;
   }
 
   /** Has the leader here resign from logs that should be open, where no proposal needs it. */
   #beginOpening(): void {
     const { now, quorum, down, options } = this.#ctx;
-    if (this.#wishes.size === 0 || !quorum.isFast(((1 << quorum.size) - 1) & ~down)) return;
-    for (const [log, { notBefore }] of this.#wishes) {
+    if (this.#openRequests.size === 0 || !quorum.isFast(((1 << quorum.size) - 1) & ~down)) return;
+    for (const [log, { notBefore }] of this.#openRequests) {
       const leader = this.#proposers.find(log);
       if (now < notBefore || leader?.isServing !== true || !leader.hasOnlyFast) continue;
       // The wish may be old. A proposer that was just elected, or was given the log by an operator, leads it for a

@@ -14,7 +14,7 @@ import { slotsUsedUp } from '../broken-log.ts';
 import { identityOf } from '../identity.ts';
 import type { Accepted, Opened, Promised, Rejected } from '../messages.ts';
 import { Phase1 } from '../phase1.ts';
-import { hearPromise, note, sendTo, type Context } from '../proposer/context.ts';
+import { addPromisePage, note, sendTo, type Context } from '../proposer/context.ts';
 import { FastVotes, noteVotes } from './votes.ts';
 
 /** A slot in which an acceptor voted at f. */
@@ -30,7 +30,7 @@ interface OpenSlot {
 }
 
 type State =
-  | { readonly kind: 'preparing'; readonly phase1: Phase1; readonly patience: Patience; no: number }
+  | { readonly kind: 'preparing'; readonly phase1: Phase1; readonly patience: Patience; refused: number }
   | { readonly kind: 'open'; readonly from: number; opened: number; sentAt: number }
   | { readonly kind: 'closed' };
 
@@ -50,7 +50,7 @@ export class Opener {
     this.log = log;
     this.ballot = ballotIn(ctx.usedRounds.next(log, above.round), ctx.self, FAST);
     const phase1 = new Phase1(this.ballot, ctx.quorum, 0, true);
-    this.#state = { kind: 'preparing', phase1, patience: new Patience(ctx, phase1), no: 0 };
+    this.#state = { kind: 'preparing', phase1, patience: new Patience(ctx, phase1), refused: 0 };
     this.#prepare(undefined, 0, true);
   }
 
@@ -100,11 +100,11 @@ export class Opener {
     if (!sameBallot(page.ballot, this.ballot)) return;
     if (state.kind === 'open') return this.#sendAny(acceptor, state.from);
     if (state.kind !== 'preparing') return;
-    const heard = hearPromise(this.#ctx, state.phase1, acceptor, page);
-    if (heard.kind === 'more' || heard.kind === 'counted') state.patience.onProgress(acceptor);
-    if (heard.kind === 'more') return this.#prepare(acceptor, heard.from, false);
-    if (heard.kind === 'higher') return this.#close('a higher ballot has votes');
-    if (heard.kind !== 'counted' || !state.phase1.reached) return;
+    const received = addPromisePage(this.#ctx, state.phase1, acceptor, page);
+    if (received.kind === 'more' || received.kind === 'counted') state.patience.onProgress(acceptor);
+    if (received.kind === 'more') return this.#prepare(acceptor, received.from, false);
+    if (received.kind === 'higher') return this.#close('a higher ballot has votes');
+    if (received.kind !== 'counted' || !state.phase1.reached) return;
     const { highest, watermark, floor } = state.phase1;
     const from = Math.max(watermark, floor);
     if (from >= LIMITS.slotsMax) return this.#close(slotsUsedUp(from));
@@ -146,8 +146,8 @@ export class Opener {
     if (message.reason === 'ballot' && compareBallots(message.promised, successor(this.ballot)) > 0)
       return this.#close('a higher ballot is promised');
     if (state.kind !== 'preparing') return;
-    state.no |= 1 << acceptor;
-    if (!this.#ctx.quorum.isPhase1(this.#everybody & ~state.no)) this.#close(`refused: ${message.reason}`);
+    state.refused |= 1 << acceptor;
+    if (!this.#ctx.quorum.isPhase1(this.#everybody & ~state.refused)) this.#close(`refused: ${message.reason}`);
   }
 
   get #everybody(): number {

@@ -8,8 +8,8 @@ import type { Ballot } from '../ballot.ts';
 import { checkLog, roundsUsedUp } from '../broken-log.ts';
 import type { Prepare, Promised, Rejected } from '../messages.ts';
 import { Phase1 } from '../phase1.ts';
-import type { HeardRound } from './rounds.ts';
-import { hearPromise, isReachable, note, sendTo, type Context } from './context.ts';
+import type { HighestRound } from './rounds.ts';
+import { addPromisePage, isReachable, note, sendTo, type Context } from './context.ts';
 
 export type CampaignResult =
   | { readonly kind: 'elected'; readonly phase1: Phase1 }
@@ -28,7 +28,7 @@ export class Campaign {
   readonly ignoresGrace: boolean;
   readonly #ctx: Context;
   readonly #log: string;
-  readonly #heardRound: HeardRound;
+  readonly #highestRound: HighestRound;
   /** Undefined while it asks whether a quorum would promise. */
   #phase1: Phase1 | undefined;
   #since: number;
@@ -38,12 +38,12 @@ export class Campaign {
   #full = 0;
   #result: CampaignResult | undefined;
 
-  constructor(ctx: Context, log: string, ballot: Ballot, ignoresGrace: boolean, heardRound: HeardRound) {
+  constructor(ctx: Context, log: string, ballot: Ballot, ignoresGrace: boolean, highestRound: HighestRound) {
     this.ballot = ballot;
     this.ignoresGrace = ignoresGrace;
     this.#ctx = ctx;
     this.#log = log;
-    this.#heardRound = heardRound;
+    this.#highestRound = highestRound;
     this.#since = ctx.now;
     this.#ask(undefined);
   }
@@ -89,18 +89,18 @@ export class Campaign {
   onPromised(acceptor: number, page: Promised): boolean {
     if (this.#phase1 === undefined) return false;
     note(this.#ctx, { kind: 'promise-rtt', acceptor, ms: this.#ctx.now - this.sentAt });
-    const heard = hearPromise(this.#ctx, this.#phase1, acceptor, page);
-    if (heard.kind === 'more' || heard.kind === 'counted') this.#patience?.onProgress(acceptor);
-    if (heard.kind === 'more') {
-      const from = { from: heard.from, fromWatermark: false };
+    const received = addPromisePage(this.#ctx, this.#phase1, acceptor, page);
+    if (received.kind === 'more' || received.kind === 'counted') this.#patience?.onProgress(acceptor);
+    if (received.kind === 'more') {
+      const from = { from: received.from, fromWatermark: false };
       sendTo(this.#ctx, acceptor, leadPrepare(this.#log, this.ballot, from));
-    } else if (heard.kind === 'higher') {
-      this.#heardRound.hear(heard.ballot);
+    } else if (received.kind === 'higher') {
+      this.#highestRound.observe(received.ballot);
       this.#onRefused(acceptor, undefined);
-    } else if (heard.kind === 'counted' && this.#phase1.reached) {
+    } else if (received.kind === 'counted' && this.#phase1.reached) {
       this.#result = { kind: 'elected', phase1: this.#phase1 };
     }
-    return heard.kind === 'counted';
+    return received.kind === 'counted';
   }
 
   onRejected(acceptor: number, { reason }: Rejected): void {

@@ -81,7 +81,7 @@ export class Candidacy {
    * A live peer says that it leads the log. Acceptors would refuse every campaign, and proposals would wait here
    * meanwhile.
    */
-  onLeaderHeard(): void {
+  onLeaderAlive(): void {
     if (this.#suspectsDeath) this.#eagerUntil = -Infinity;
   }
 

@@ -5,10 +5,10 @@ import { ballotIn, CLASSIC, type Ballot, type Owner } from '../ballot.ts';
 import type { FromAcceptor, Promised, ToAcceptor } from '../messages.ts';
 import type { Note, NoteEffect } from '../notes.ts';
 import type { Answer, Path, PeerMessage, Progress, Refused } from '../peers.ts';
-import type { Heard, Phase1 } from '../phase1.ts';
+import type { PageResult, Phase1 } from '../phase1.ts';
 import type { QuorumSystem } from '../quorum/quorum.ts';
 import type { Cause } from './causes.ts';
-import { Rounds, type HeardRound } from './rounds.ts';
+import { Rounds, type HighestRound } from './rounds.ts';
 
 export interface ProposerOptions {
   readonly heartbeatMs: number;
@@ -286,8 +286,8 @@ export function createContext(
 }
 
 /** A ballot that this proposer never used in the log, above every one that it has heard of. */
-export function freshBallot(ctx: Context, log: string, heard: HeardRound): Ballot {
-  return ballotIn(ctx.usedRounds.next(log, heard.greatest), ctx.self, CLASSIC);
+export function freshBallot(ctx: Context, log: string, received: HighestRound): Ballot {
+  return ballotIn(ctx.usedRounds.next(log, received.greatest), ctx.self, CLASSIC);
 }
 
 export function sendTo(ctx: Context, to: number | undefined, message: ToAcceptor): void {
@@ -299,16 +299,16 @@ export function note(ctx: Context, n: Note): void {
 }
 
 /** Gives a page of a promise to its phase 1. */
-export function hearPromise(
+export function addPromisePage(
   ctx: Context,
   phase1: Phase1,
   acceptor: number,
   page: Promised,
-): Exclude<Heard, { kind: 'too-large' }> {
+): Exclude<PageResult, { kind: 'too-large' }> {
   const bytesMax = ctx.options.promisedBytesMax;
-  const heard = phase1.onPromised(acceptor, page, bytesMax);
-  if (heard.kind !== 'too-large') return heard;
-  note(ctx, { kind: 'large-promise', log: page.log, bytes: heard.bytes, bytesMax });
+  const received = phase1.onPromised(acceptor, page, bytesMax);
+  if (received.kind !== 'too-large') return received;
+  note(ctx, { kind: 'large-promise', log: page.log, bytes: received.bytes, bytesMax });
   return { kind: 'ignored' };
 }
 

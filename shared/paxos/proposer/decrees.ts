@@ -66,7 +66,7 @@ export class Decrees {
   onAcceptor(acceptor: number, message: FromAcceptor): boolean {
     const decree = this.#decrees.get(message.log);
     if (decree === undefined || !deliver(decree.attempt, acceptor, message)) return false;
-    decree.watched.hear(decree.attempt.ballot, acceptor, message);
+    decree.watched.onAcceptor(decree.attempt.ballot, acceptor, message);
     this.#settle(message.log, decree);
     return true;
   }
@@ -125,7 +125,7 @@ export class Decrees {
       case 'chosen': {
         const { batch, ballot, path, tries: rounds } = result;
         const entry = batch.values()[0];
-        for (const proposal of waiting) this.#tell(proposal, entry, { ballot, path, rounds });
+        for (const proposal of waiting) this.#answer(proposal, entry, { ballot, path, rounds });
         return;
       }
       case 'trimmed':
@@ -155,12 +155,12 @@ export class Decrees {
     const waiting = this.#awaitingSlot.get(log) ?? [];
     this.#awaitingSlot.delete(log);
     for (const proposal of waiting) {
-      if (entry !== undefined) this.#tell(proposal, entry, {});
+      if (entry !== undefined) this.#answer(proposal, entry, {});
       else refuse(this.#ctx, proposal, { kind: 'decree-unreadable' });
     }
   }
 
-  #tell(proposal: Proposal, entry: Uint8Array | undefined, { ballot, path, rounds }: How): void {
+  #answer(proposal: Proposal, entry: Uint8Array | undefined, { ballot, path, rounds }: How): void {
     if (entry === undefined || bytesEqual(entry, this.#ctx.noOp))
       return refuse(this.#ctx, proposal, { kind: 'not-a-decree' });
     answer(this.#ctx, proposal, { kind: 'chosen', slot: 0, ballot, entry, leader: undefined, path, rounds });

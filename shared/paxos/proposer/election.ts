@@ -13,7 +13,7 @@ interface Peer {
   alive: boolean;
   isPreferred: boolean;
   incarnation: string;
-  heardAt: number;
+  heartbeatAt: number;
   /** After this long without a heartbeat it counts as dead. Drawn again each time that it comes back. Milliseconds. */
   silenceMs: number;
   readonly led: Map<string, Ballot>;
@@ -48,7 +48,7 @@ export class Election {
       alive: false,
       isPreferred: false,
       incarnation: '',
-      heardAt: -Infinity,
+      heartbeatAt: -Infinity,
       silenceMs: 0,
       led: new Map(),
       ledDigest: 0,
@@ -80,7 +80,7 @@ export class Election {
   }
 
   /** Tells a leader of the peers that say that they lead its log. */
-  tellClaims(leader: { readonly log: string; onClaim(peer: number, ballot: Ballot): void }): void {
+  passClaimsTo(leader: { readonly log: string; onClaim(peer: number, ballot: Ballot): void }): void {
     for (const { id, led } of this.#peers.values()) {
       const ballot = led.get(leader.log);
       if (ballot !== undefined) leader.onClaim(id, ballot);
@@ -131,18 +131,18 @@ export class Election {
   clearLed(): void {
     this.#led.clear();
     [this.#ledDigest, this.#added, this.#removed] = [0, [], []];
-    for (const peer of this.#peers.values()) this.#state(peer.id, true, [], []);
+    for (const peer of this.#peers.values()) this.#sendLedChange(peer.id, true, [], []);
   }
 
   /** Tells the peers which logs this proposer began or ceased to lead since the last time. */
   announce(): void {
     if (this.#added.length === 0 && this.#removed.length === 0) return;
-    for (const peer of this.#peers.values()) this.#state(peer.id, false, this.#added, this.#removed);
+    for (const peer of this.#peers.values()) this.#sendLedChange(peer.id, false, this.#added, this.#removed);
     this.#added = [];
     this.#removed = [];
   }
 
-  #state(to: number, full: boolean, added: readonly LedLog[], removed: readonly string[]): void {
+  #sendLedChange(to: number, full: boolean, added: readonly LedLog[], removed: readonly string[]): void {
     let first = full;
     for (let i = 0; first || i < Math.max(added.length, removed.length); i += LED_PAGE) {
       const page = { added: added.slice(i, i + LED_PAGE), removed: removed.slice(i, i + LED_PAGE) };
@@ -154,7 +154,7 @@ export class Election {
   /** Answers a peer that asks for all logs that this proposer leads. */
   onLedQuestion(from: number): void {
     if (!this.#peers.has(from)) return;
-    this.#state(
+    this.#sendLedChange(
       from,
       true,
       [...this.#led].map(([log, ballot]) => ({ log, ballot })),
@@ -172,7 +172,7 @@ export class Election {
       peer.led.clear();
       peer.ledDigest = 0;
     }
-    this.#heard(peer);
+    this.#markAlive(peer);
     peer.isPreferred = message.isPreferred === true;
     const differs = message.ledCount !== peer.led.size || message.ledDigest !== peer.ledDigest;
     if (!differs || this.#ctx.now - peer.askedAt < this.#ctx.options.timeoutMs) return;
@@ -195,9 +195,9 @@ export class Election {
     }
   }
 
-  #heard(peer: Peer): void {
+  #markAlive(peer: Peer): void {
     const { now, random, options } = this.#ctx;
-    peer.heardAt = now;
+    peer.heartbeatAt = now;
     if (peer.alive) return;
     peer.alive = true;
     peer.silenceMs = options.silenceMsMin + random * (options.silenceMsMax - options.silenceMsMin);
@@ -224,7 +224,7 @@ export class Election {
   /** A peer may turn out to be silent before the next heartbeat is due. */
   get missesHeartbeat(): boolean {
     const { now, options } = this.#ctx;
-    for (const { alive, heardAt, silenceMs } of this.#peers.values())
+    for (const { alive, heartbeatAt: heardAt, silenceMs } of this.#peers.values())
       if (alive && now - heardAt > silenceMs - options.heartbeatMs) return true;
     return false;
   }
@@ -248,7 +248,7 @@ export class Election {
     }
     const silent: { peer: number; led: LedLog[] }[] = [];
     for (const peer of this.#peers.values()) {
-      if (peer.alive && now - peer.heardAt >= peer.silenceMs + this.#lateMs)
+      if (peer.alive && now - peer.heartbeatAt >= peer.silenceMs + this.#lateMs)
         silent.push({ peer: peer.id, led: this.#silent(peer, 'silent') });
     }
     return silent;
@@ -264,7 +264,7 @@ export class Election {
 
   /** This process stood still, so the silence of the others proves nothing. */
   onPause(): void {
-    for (const peer of this.#peers.values()) peer.heardAt = this.#ctx.now;
+    for (const peer of this.#peers.values()) peer.heartbeatAt = this.#ctx.now;
   }
 }
 

@@ -91,7 +91,8 @@ export function* portions(batch: Batch, valuesMax: number, bytesMax: number): It
 export function* portionsOf(ctx: Context, log: string, found: Found[]): Iterable<Batch> {
   const { batchValuesMax, batchBytesMax } = ctx.options;
   const joined: Batch[] = [];
-  const take = (): Iterable<Batch> => portions(Batch.concat(joined.splice(0)).kept(), batchValuesMax, batchBytesMax);
+  const take = (): Iterable<Batch> =>
+    portions(Batch.concat(joined.splice(0)).detached(), batchValuesMax, batchBytesMax);
   let [values, bytes] = [0, 0];
   found.reverse();
   for (let next = found.pop(); next !== undefined; next = found.pop()) {

@@ -1,7 +1,7 @@
 /** Proposals that this proposer gave to another one, which leads their log or may come to. */
 import { BusyMap } from '../../base/busy-map.ts';
 import type { Forward, Forwarded, ForwardedProgress } from '../peers.ts';
-import { tell } from './proposals.ts';
+import { reportProgress } from './proposals.ts';
 import { note, type Context, type Proposal } from './context.ts';
 
 export interface Outgoing {
@@ -16,7 +16,7 @@ export interface Outgoing {
  * A peer keeps a proposal for so many timeouts at most. It is taken back after two, and the peer is not told: it would
  * keep its copy until the client's deadline, which may be days away.
  */
-const KEPT_TIMEOUTS = 10;
+const FORWARD_TIMEOUTS_MAX = 10;
 
 export class Forwarding {
   readonly #ctx: Context;
@@ -40,7 +40,10 @@ export class Forwarding {
       retry: proposal.retry,
       relayed: proposal.via !== undefined,
       fast: proposal.fast,
-      timeoutMs: Math.max(1, Math.ceil(Math.min(proposal.deadline - ctx.now, KEPT_TIMEOUTS * ctx.options.timeoutMs))),
+      timeoutMs: Math.max(
+        1,
+        Math.ceil(Math.min(proposal.deadline - ctx.now, FORWARD_TIMEOUTS_MAX * ctx.options.timeoutMs)),
+      ),
       progress: proposal.progress,
       awaitedBy: proposal.awaitedBy,
     };
@@ -50,13 +53,13 @@ export class Forwarding {
     proposal.rounds++;
     ctx.out.push({ kind: 'to-peer', to, message });
     note(ctx, { kind: 'forwarded', log: proposal.log, to, count: proposal.entries.count });
-    tell(ctx, proposal, { kind: 'forwarded', to });
+    reportProgress(ctx, proposal, { kind: 'forwarded', to });
   }
 
   onProgress({ id, incarnation, progress }: ForwardedProgress): void {
     if (incarnation !== this.#ctx.self.incarnation) return;
     const outgoing = this.#outgoing.get(id);
-    if (outgoing !== undefined) tell(this.#ctx, outgoing.proposal, progress);
+    if (outgoing !== undefined) reportProgress(this.#ctx, outgoing.proposal, progress);
   }
 
   /** The sending that a peer answers; undefined when the answer has come too late. */

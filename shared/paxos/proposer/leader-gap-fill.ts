@@ -8,7 +8,7 @@ import { sameBallot, type Ballot } from '../ballot.ts';
 import type { Accepted, ChosenAt, Promised } from '../messages.ts';
 import { Phase1 } from '../phase1.ts';
 import { countVote, newFlights, type Flight } from './flights.ts';
-import { hearPromise, note, type Context } from './context.ts';
+import { addPromisePage, note, type Context } from './context.ts';
 
 export type GapFillStep =
   | { readonly kind: 'waits' }
@@ -49,9 +49,9 @@ export class LeaderGapFill {
    */
   onPromised(acceptor: number, page: Promised, start: number, finished: RangeMap<true>): GapFillStep {
     if (this.#flights !== undefined) return WAITS;
-    const heard = hearPromise(this.#ctx, this.#phase1, acceptor, page);
-    if (heard.kind === 'more') return heard.from > this.from ? { kind: 'too-long', to: heard.from } : WAITS;
-    if (heard.kind !== 'counted' || !this.#phase1.reached) return WAITS;
+    const received = addPromisePage(this.#ctx, this.#phase1, acceptor, page);
+    if (received.kind === 'more') return received.from > this.from ? { kind: 'too-long', to: received.from } : WAITS;
+    if (received.kind !== 'counted' || !this.#phase1.reached) return WAITS;
     const from = Math.max(this.from, this.#phase1.floor);
     if (from >= this.to) return OVER;
     const { ballot } = this.#phase1;

@@ -11,7 +11,7 @@ import { Campaign, leadPrepare } from './campaign.ts';
 import { Candidacy } from './candidacy.ts';
 import { Watched } from './progress.ts';
 import { CAUSE_OF, entriesIn, refuse } from './proposals.ts';
-import { HeardRound } from './rounds.ts';
+import { HighestRound } from './rounds.ts';
 import { Phase2 } from './phase2.ts';
 import { freshBallot, note, sendTo, type Admission, type Context, type Proposal } from './context.ts';
 
@@ -35,7 +35,7 @@ export class LogProposer {
   #campaign: Campaign | undefined;
   #phase2: Phase2 | undefined;
   readonly #queue = new Fifo<Proposal>();
-  readonly #heardRound = new HeardRound();
+  readonly #highestRound = new HighestRound();
   readonly #watched: Watched;
   #poll: Poll | undefined;
   /**
@@ -145,18 +145,18 @@ export class LogProposer {
 
   /** Another proposer led at this ballot: a campaign begins above it. */
   learn(ballot: Ballot): void {
-    this.#heardRound.hear(ballot);
+    this.#highestRound.observe(ballot);
   }
 
   // ── campaigns ──────────────────────────────────────────────────────────────────────────────────────────────────────
 
   campaign(why: string): void {
     if (this.state !== 'idle') return;
-    const ballot = freshBallot(this.#ctx, this.log, this.#heardRound);
+    const ballot = freshBallot(this.#ctx, this.log, this.#highestRound);
     const override = this.candidacy.begin();
     this.#expectsRetries = false;
     note(this.#ctx, { kind: 'campaign', log: this.log, ballot, override, why });
-    this.#campaign = new Campaign(this.#ctx, this.log, ballot, override, this.#heardRound);
+    this.#campaign = new Campaign(this.#ctx, this.log, ballot, override, this.#highestRound);
   }
 
   /** Looks whether the campaign is over, after something happened to it. */
@@ -225,7 +225,7 @@ export class LogProposer {
   /** False when the answer is not for this leader: another attempt in the log asked at that ballot (R2). */
   onAcceptor(acceptor: number, message: FromAcceptor): boolean {
     // Whichever attempt was refused: the next campaign begins above what the acceptor promised.
-    if (message.kind === 'rejected') this.#heardRound.hear(message.promised);
+    if (message.kind === 'rejected') this.#highestRound.observe(message.promised);
     if (this.#poll !== undefined && sameBallot(this.#poll.ballot, message.ballot)) {
       if (message.kind === 'would-promise') this.#onWilling(this.#poll, acceptor);
       return true;
@@ -328,7 +328,7 @@ export class LogProposer {
   }
 
   #beginPoll(purpose: Poll['purpose']): void {
-    const ballot = freshBallot(this.#ctx, this.log, this.#heardRound);
+    const ballot = freshBallot(this.#ctx, this.log, this.#highestRound);
     this.#poll = { purpose, ballot, since: this.#ctx.now, willing: 0 };
     // Without the override, acceptors protect a rival that they have elected, so a deposed leader does not take the log back.
     sendTo(this.#ctx, undefined, leadPrepare(this.log, ballot, { ask: true, override: purpose === 'resign' }));

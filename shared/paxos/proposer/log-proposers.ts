@@ -67,7 +67,7 @@ export class LogProposers {
   touch(leader: LogProposer): void {
     this.#touched.add(leader);
     this.#active.add(leader);
-    this.#state(leader);
+    this.#updateElection(leader);
   }
 
   /** Forgets all leaders, without a word to acceptors. Their proposals are for the caller to place again. */
@@ -78,7 +78,7 @@ export class LogProposers {
   }
 
   /** Tells the election whether the log is led here. */
-  #state(leader: LogProposer): void {
+  #updateElection(leader: LogProposer): void {
     this.#election.setLed(leader.log, leader.isServing ? leader.ballot : undefined);
   }
 
@@ -88,10 +88,10 @@ export class LogProposers {
     for (const leader of this.#touched) {
       act(leader);
       // A claim may also have come before this one was elected.
-      if (leader.isLeading) this.#election.tellClaims(leader);
+      if (leader.isLeading) this.#election.passClaimsTo(leader);
       // A tick in this turn may have found it at rest.
       if (leader.needsTick) this.#active.add(leader);
-      this.#state(leader);
+      this.#updateElection(leader);
       this.#measure(leader);
       this.#forget(leader);
     }

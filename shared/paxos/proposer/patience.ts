@@ -10,7 +10,7 @@ import type { Context } from './context.ts';
 export class Patience {
   readonly #ctx: Context;
   readonly #phase1: Phase1;
-  #heardAt: number;
+  #progressAt: number;
   #sentAt: number;
   /** By position: when the acceptor was last asked, and how often it was asked again since its last page. */
   readonly #asked: { at: number; again: number }[];
@@ -18,7 +18,7 @@ export class Patience {
   constructor(ctx: Context, phase1: Phase1) {
     this.#ctx = ctx;
     this.#phase1 = phase1;
-    this.#heardAt = ctx.now;
+    this.#progressAt = ctx.now;
     this.#sentAt = ctx.now;
     this.#asked = Array.from({ length: ctx.quorum.size }, () => ({ at: ctx.now, again: 0 }));
   }
@@ -30,12 +30,12 @@ export class Patience {
 
   /** The acceptor sent something new. */
   onProgress(acceptor: number): void {
-    this.#heardAt = this.#ctx.now;
+    this.#progressAt = this.#ctx.now;
     this.#asked[acceptor] = { at: this.#ctx.now, again: 0 };
   }
 
   get isOver(): boolean {
-    return this.#ctx.now - this.#heardAt >= 2 * this.#ctx.options.timeoutMs;
+    return this.#ctx.now - this.#progressAt >= 2 * this.#ctx.options.timeoutMs;
   }
 
   /** The acceptors that get the Prepare again, each with the slot where its answers end. They count as asked now. */
@@ -46,7 +46,7 @@ export class Patience {
     const longestMs = Math.max(options.resendMs, 2 * options.timeoutMs);
     return this.#asked.flatMap((asked, acceptor) => {
       const from = this.#phase1.nextFrom(acceptor);
-      const silentMs = now - Math.max(asked.at, this.#heardAt);
+      const silentMs = now - Math.max(asked.at, this.#progressAt);
       const isDue = silentMs >= options.resendMs * 2 ** asked.again || now - asked.at >= longestMs;
       if (from === undefined || (which === 'due' && !isDue)) return [];
       this.#sentAt = now;

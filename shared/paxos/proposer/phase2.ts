@@ -42,7 +42,7 @@ export class Phase2 {
   /** Retries whose first sending stands in a slot that is not known to be chosen yet, by slot. */
   readonly #waiting = new Map<number, Proposal[]>();
   /** The greatest watermark that the acceptors were told. */
-  #told: number;
+  #sentWatermark: number;
   /** The session table; undefined until a learner sent it. */
   #admission: Admission | undefined;
   #askedSessionsAt: number;
@@ -87,7 +87,7 @@ export class Phase2 {
     this.#preparedAt = preparedAt;
     this.#promised = phase1.promised;
     this.#flights = new LeaderFlights(ctx, this.ballot, start);
-    this.#told = start;
+    this.#sentWatermark = start;
     this.#askedSessionsAt = ctx.now;
     this.#tableFrom = start;
     note(ctx, { kind: 'leader', log, change: 'taken', ballot: this.ballot, why: 'a phase-1 quorum promised' });
@@ -137,7 +137,7 @@ export class Phase2 {
     return (
       this.hasFlights ||
       (this.#admission === undefined && !this.#isResting) ||
-      this.#told < this.watermark ||
+      this.#sentWatermark < this.watermark ||
       this.#isResigning ||
       this.#isOutbid ||
       this.#claims?.awaitsAnswers === true ||
@@ -289,7 +289,7 @@ export class Phase2 {
       chosenFrom: this.#start < this.watermark ? this.#start : undefined,
       awaitedBy: awaitedBy || undefined,
     });
-    if (to === undefined) this.#told = this.watermark;
+    if (to === undefined) this.#sentWatermark = this.watermark;
   }
 
   /** Sends a batch again to every acceptor whose vote for it is missing. */
@@ -339,7 +339,7 @@ export class Phase2 {
     if (finished !== undefined) {
       this.#gapFill = undefined;
       // Its Accepts have named the slots from `#start` on.
-      if (finished.from < this.#start) this.#tell(finished);
+      if (finished.from < this.#start) this.#sendWatermark(finished);
     }
     this.#advance();
   }
@@ -455,18 +455,18 @@ export class Phase2 {
     }
     for (const flight of this.#flights.dueAgain(resendMs)) this.#resend(flight);
     // Acceptors drop chosen values from memory once they hear of the watermark. In a busy log, the next Accept carries it.
-    if (this.#told < this.watermark && this.#flights.restMs >= options.heartbeatMs / 5) this.tellWatermark();
+    if (this.#sentWatermark < this.watermark && this.#flights.restMs >= options.heartbeatMs / 5) this.tellWatermark();
     if (this.#gapFill !== undefined && now - this.#gapFill.since >= 2 * options.timeoutMs) this.#endGapFill();
     return abandonedBytes;
   }
 
   tellWatermark(): void {
     const { ballot, watermark } = this;
-    this.#tell(this.#start < watermark ? { ballot, from: this.#start, to: watermark } : undefined);
-    this.#told = watermark;
+    this.#sendWatermark(this.#start < watermark ? { ballot, from: this.#start, to: watermark } : undefined);
+    this.#sentWatermark = watermark;
   }
 
-  #tell(chosen: ChosenAt | undefined): void {
+  #sendWatermark(chosen: ChosenAt | undefined): void {
     sendTo(this.#ctx, undefined, { kind: 'tell', log: this.#log, watermark: this.watermark, chosen });
   }
 
@@ -560,7 +560,11 @@ export class Phase2 {
     };
     hold(ownedBy(this.ballot, self), 'R2', 'the ballot of another proposer');
     hold(this.ballot.round <= usedRounds.last(this.#log), 'R2', 'a round that may be used again');
-    hold(this.#start <= this.#told && this.#told <= this.watermark, 'R9', 'acceptors were told too high a watermark');
+    hold(
+      this.#start <= this.#sentWatermark && this.#sentWatermark <= this.watermark,
+      'R9',
+      'acceptors were told too high a watermark',
+    );
     this.#flights.checkInvariants();
     const hasOwn = this.#flights.all.some(
       ({ first, proposals }) => proposals !== undefined && first >= this.#tableFrom,
@@ -578,12 +582,12 @@ class FullAcceptors {
   /** The last reason that one gave. */
   reason: 'space' | 'logs' = 'space';
   /** When each last said so, by position. */
-  readonly #saidAt: number[] = [];
+  readonly #reportedAt: number[] = [];
 
   add(acceptor: number, reason: 'space' | 'logs', now: number): void {
     this.positions |= 1 << acceptor;
     this.reason = reason;
-    this.#saidAt[acceptor] = now;
+    this.#reportedAt[acceptor] = now;
   }
 
   remove(acceptor: number): void {
@@ -595,8 +599,8 @@ class FullAcceptors {
    * promised a higher ballot, and a leader that waited for its space would keep the log for ever.
    */
   forgetUpTo(time: number): void {
-    this.#saidAt.forEach((saidAt, acceptor) => {
-      if (saidAt <= time) this.remove(acceptor);
+    this.#reportedAt.forEach((reportedAt, acceptor) => {
+      if (reportedAt <= time) this.remove(acceptor);
     });
   }
 }

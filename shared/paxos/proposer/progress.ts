@@ -6,7 +6,7 @@
 import { sameBallot, type Ballot } from '../ballot.ts';
 import type { FromAcceptor } from '../messages.ts';
 import type { Progress } from '../peers.ts';
-import { tell } from './proposals.ts';
+import { reportProgress } from './proposals.ts';
 import type { Context, Proposal } from './context.ts';
 
 /** The proposals at one leader whose progress is reported. Mostly there are none, and then it costs next to nothing. */
@@ -24,7 +24,8 @@ export class Watched {
     this.#slots.set(proposal, undefined);
     if (ballot === undefined) return;
     for (let acceptor = 0; acceptor < this.#ctx.quorum.size; acceptor++)
-      if ((promised & (1 << acceptor)) !== 0) tell(this.#ctx, proposal, { kind: 'promised', acceptor, ballot });
+      if ((promised & (1 << acceptor)) !== 0)
+        reportProgress(this.#ctx, proposal, { kind: 'promised', acceptor, ballot });
   }
 
   sent(proposal: Proposal, slot: number): void {
@@ -32,7 +33,8 @@ export class Watched {
   }
 
   promised(ballot: Ballot, acceptor: number): void {
-    for (const proposal of this.#slots.keys()) tell(this.#ctx, proposal, { kind: 'promised', acceptor, ballot });
+    for (const proposal of this.#slots.keys())
+      reportProgress(this.#ctx, proposal, { kind: 'promised', acceptor, ballot });
   }
 
   /** The acceptor voted for the slots [first, end). */
@@ -43,7 +45,7 @@ export class Watched {
       if (sent === undefined || sent.slot < first || sent.slot >= end || (sent.voters & (1 << acceptor)) !== 0)
         continue;
       sent.voters |= 1 << acceptor;
-      tell(this.#ctx, proposal, { kind: 'accepted', acceptor, ballot, slot: sent.slot });
+      reportProgress(this.#ctx, proposal, { kind: 'accepted', acceptor, ballot, slot: sent.slot });
     }
   }
 
@@ -66,7 +68,7 @@ export class WatchedDecree {
   readonly #ctx: Context;
   readonly #waiting: readonly Proposal[];
   /** The acceptors whose answers at this ballot were reported, as sets of positions. */
-  #told: { readonly ballot: Ballot; promised: number; accepted: number } | undefined;
+  #reported: { readonly ballot: Ballot; promised: number; accepted: number } | undefined;
 
   constructor(ctx: Context, waiting: readonly Proposal[]) {
     this.#ctx = ctx;
@@ -74,17 +76,17 @@ export class WatchedDecree {
   }
 
   /** Reports an acceptor's answer. The decree is proposed at `ballot`. */
-  hear(ballot: Ballot | undefined, acceptor: number, message: FromAcceptor): void {
+  onAcceptor(ballot: Ballot | undefined, acceptor: number, message: FromAcceptor): void {
     if (ballot === undefined || !sameBallot(message.ballot, ballot)) return;
     if (message.kind !== 'promised' && message.kind !== 'accepted') return;
-    if (this.#told === undefined || !sameBallot(this.#told.ballot, ballot))
-      this.#told = { ballot, promised: 0, accepted: 0 };
-    if ((this.#told[message.kind] & (1 << acceptor)) !== 0) return;
-    this.#told[message.kind] |= 1 << acceptor;
+    if (this.#reported === undefined || !sameBallot(this.#reported.ballot, ballot))
+      this.#reported = { ballot, promised: 0, accepted: 0 };
+    if ((this.#reported[message.kind] & (1 << acceptor)) !== 0) return;
+    this.#reported[message.kind] |= 1 << acceptor;
     const progress: Progress =
       message.kind === 'promised'
         ? { kind: 'promised', acceptor, ballot }
         : { kind: 'accepted', acceptor, ballot, slot: message.first };
-    for (const proposal of this.#waiting) tell(this.#ctx, proposal, progress);
+    for (const proposal of this.#waiting) reportProgress(this.#ctx, proposal, progress);
   }
 }

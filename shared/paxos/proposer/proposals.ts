@@ -46,7 +46,7 @@ export function admit(ctx: Context, token: number, demand: Demand, via: Proposal
   };
   ctx.pending.add(token, proposal);
   if (isWatched) ctx.watched++;
-  else if (demand.progress === true) report(ctx, proposal, { kind: 'untold' });
+  else if (demand.progress === true) sendProgress(ctx, proposal, { kind: 'untold' });
   return proposal;
 }
 
@@ -81,15 +81,15 @@ export function markRetry(proposal: Proposal): void {
 export function answer(ctx: Context, proposal: Proposal, given: Answer): void {
   if (proposal.done) return;
   forget(ctx, proposal);
-  const said = withPath(ctx, proposal, given);
-  if (said.kind === 'chosen' && ctx.stopped.size > 0) ctx.stopped.delete(proposal.log);
-  if (proposal.via === undefined) ctx.out.push({ kind: 'answer', token: proposal.token, answer: said });
+  const response = withPath(ctx, proposal, given);
+  if (response.kind === 'chosen' && ctx.stopped.size > 0) ctx.stopped.delete(proposal.log);
+  if (proposal.via === undefined) ctx.out.push({ kind: 'answer', token: proposal.token, answer: response });
   else {
     const { peer, id, incarnation } = proposal.via;
-    const message: Forwarded = { kind: 'forwarded', id, incarnation, answer: said };
+    const message: Forwarded = { kind: 'forwarded', id, incarnation, answer: response };
     ctx.out.push({ kind: 'to-peer', to: peer, message });
   }
-  ctx.out.push({ kind: 'ended', proposal, answer: said });
+  ctx.out.push({ kind: 'ended', proposal, answer: response });
 }
 
 export function refusal(ctx: Context, log: string, cause: Cause, leader?: number): Refused {
@@ -129,11 +129,11 @@ function withPath(ctx: Context, { log, path, rounds, since }: Proposal, given: A
 }
 
 /** Reports progress to a caller that asked for it. */
-export function tell(ctx: Context, proposal: Proposal, progress: Progress): void {
-  if (proposal.progress && !proposal.done) report(ctx, proposal, progress);
+export function reportProgress(ctx: Context, proposal: Proposal, progress: Progress): void {
+  if (proposal.progress && !proposal.done) sendProgress(ctx, proposal, progress);
 }
 
-function report(ctx: Context, proposal: Proposal, progress: Progress): void {
+function sendProgress(ctx: Context, proposal: Proposal, progress: Progress): void {
   if (proposal.via === undefined) {
     ctx.out.push({ kind: 'progress', token: proposal.token, progress });
     return;

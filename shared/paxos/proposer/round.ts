@@ -14,8 +14,8 @@ import type { Accepted, Prepare, Promised, Rejected } from '../messages.ts';
 import type { Protocol } from '../notes.ts';
 import { Phase1 } from '../phase1.ts';
 import { countVote, flightEnd, newFlights, transferMs, type Flight } from './flights.ts';
-import { backoffMs, freshBallot, hearPromise, isReachable, note, sendTo, type Context } from './context.ts';
-import { HeardRound } from './rounds.ts';
+import { backoffMs, freshBallot, addPromisePage, isReachable, note, sendTo, type Context } from './context.ts';
+import { HighestRound } from './rounds.ts';
 
 /** What a round is for. */
 export type Task =
@@ -41,7 +41,7 @@ type Phase =
       readonly phase1: Phase1;
       readonly since: number;
       readonly patience: Patience;
-      no: number;
+      refused: number;
       full: number;
     }
   | {
@@ -49,7 +49,7 @@ type Phase =
       readonly ballot: Ballot;
       readonly flights: Flight[];
       readonly since: number;
-      no: number;
+      refused: number;
       full: number;
     };
 
@@ -59,7 +59,7 @@ export class Round implements Attempt {
   readonly #ctx: Context;
   readonly #protocol: Protocol;
   #phase: Phase;
-  readonly #heardRound = new HeardRound();
+  readonly #highestRound = new HighestRound();
   /**
    * The slots of this round: fixed for a decree, cut short where large values are finished, moved up to the log's end
    * by the probe.
@@ -98,11 +98,11 @@ export class Round implements Attempt {
 
   #prepare(): void {
     const ctx = this.#ctx;
-    const ballot = freshBallot(ctx, this.log, this.#heardRound);
+    const ballot = freshBallot(ctx, this.log, this.#highestRound);
     this.#tries++;
     const phase1 = new Phase1(ballot, ctx.quorum, this.#from, false, this.#to);
     const patience = new Patience(ctx, phase1);
-    this.#phase = { kind: 'preparing', ballot, phase1, since: ctx.now, patience, no: 0, full: 0 };
+    this.#phase = { kind: 'preparing', ballot, phase1, since: ctx.now, patience, refused: 0, full: 0 };
     sendTo(ctx, undefined, this.#message(ballot, this.#from));
   }
 
@@ -125,19 +125,19 @@ export class Round implements Attempt {
     if (phase.kind !== 'preparing') return;
     note(this.#ctx, { kind: 'promise-rtt', acceptor, ms: this.#ctx.now - phase.patience.sentAt });
     const wasReached = phase.phase1.reached;
-    const heard = hearPromise(this.#ctx, phase.phase1, acceptor, page);
-    if (heard.kind === 'more' || heard.kind === 'counted') phase.patience.onProgress(acceptor);
-    if (heard.kind === 'more') {
+    const received = addPromisePage(this.#ctx, phase.phase1, acceptor, page);
+    if (received.kind === 'more' || received.kind === 'counted') phase.patience.onProgress(acceptor);
+    if (received.kind === 'more') {
       this.#to = phase.phase1.shorten(acceptor, BYTES_MAX);
-      if (heard.from < this.#to) return sendTo(this.#ctx, acceptor, this.#message(phase.ballot, heard.from));
+      if (received.from < this.#to) return sendTo(this.#ctx, acceptor, this.#message(phase.ballot, received.from));
     }
-    if (heard.kind === 'higher') {
-      this.#heardRound.hear(heard.ballot);
-      phase.no |= 1 << acceptor;
-      if (this.#awaitsAll || !this.#isReachable(phase.no)) this.#backOff('rejected');
+    if (received.kind === 'higher') {
+      this.#highestRound.observe(received.ballot);
+      phase.refused |= 1 << acceptor;
+      if (this.#awaitsAll || !this.#isReachable(phase.refused)) this.#backOff('rejected');
       return;
     }
-    if (heard.kind === 'ignored' || !phase.phase1.reached) return;
+    if (received.kind === 'ignored' || !phase.phase1.reached) return;
     if (!wasReached)
       note(this.#ctx, {
         kind: 'quorum',
@@ -148,7 +148,7 @@ export class Round implements Attempt {
         ballot: phase.ballot,
         ms: this.#ctx.now - phase.since,
       });
-    this.#pick(phase.phase1, phase.ballot, phase.no | phase.full);
+    this.#pick(phase.phase1, phase.ballot, phase.refused | phase.full);
   }
 
   /** A quorum has promised, and `#pick` waits for the other acceptors. */
@@ -192,7 +192,7 @@ export class Round implements Attempt {
         tries: this.#tries,
         path: 'classic',
       });
-    this.#phase = { kind: 'accepting', ballot, flights, since: ctx.now, no: 0, full: 0 };
+    this.#phase = { kind: 'accepting', ballot, flights, since: ctx.now, refused: 0, full: 0 };
     this.sent = true;
     for (const flight of flights) this.#accept(undefined, flight);
   }
@@ -270,7 +270,7 @@ export class Round implements Attempt {
   onRejected(acceptor: number, message: Rejected): void {
     const phase = this.#phase;
     if (phase.kind === 'waiting') return;
-    this.#heardRound.hear(message.promised);
+    this.#highestRound.observe(message.promised);
     this.#watermark = Math.max(this.#watermark, message.watermark, message.floor);
     switch (message.reason) {
       case 'led':
@@ -294,8 +294,8 @@ export class Round implements Attempt {
         return;
       case 'ballot':
         if (compareBallots(message.promised, phase.ballot) <= 0) return;
-        phase.no |= 1 << acceptor;
-        if (this.#awaitsAll || !this.#isReachable(phase.no | phase.full)) this.#backOff('rejected');
+        phase.refused |= 1 << acceptor;
+        if (this.#awaitsAll || !this.#isReachable(phase.refused | phase.full)) this.#backOff('rejected');
     }
   }
 

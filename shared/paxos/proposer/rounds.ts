@@ -44,10 +44,10 @@ export class Rounds {
 }
 
 /** The greatest round that others have named in one log. The next ballot there must exceed it. */
-export class HeardRound {
+export class HighestRound {
   greatest = 0;
 
-  hear({ round }: Ballot): void {
+  observe({ round }: Ballot): void {
     // Above the limit all rounds are refused alike. The round after a far greater one would fit in no message.
     this.greatest = Math.max(this.greatest, Math.min(round, LIMITS.roundMax));
   }

@@ -66,7 +66,7 @@ export class Routing {
     const { self, isDraining } = this.#ctx;
     if (leader.queued > 0) this.#adopt(log);
     if (leader.state !== 'idle' || !candidacy.mayBegin) return;
-    if (candidacy.isEager && this.#election.ledBy(log) !== undefined) candidacy.onLeaderHeard();
+    if (candidacy.isEager && this.#election.ledBy(log) !== undefined) candidacy.onLeaderAlive();
     if (candidacy.isEager && !isDraining) return this.#campaign(leader, 'proposals wait');
     if (leader.queued === 0) return;
     const target = this.#target(leader);

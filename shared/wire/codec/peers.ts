@@ -1,5 +1,5 @@
 /** Between proposers: converts domain messages to and from frames of both streams of PeerService, and the unary Finish. */
-import { reasonOf } from '../../base/reasons.ts';
+import { parseReason } from '../../base/reasons.ts';
 import { shortened } from '../../base/errors.ts';
 import { assertNever } from '../../base/assert.ts';
 import { copyOf } from '../../base/bytes.ts';
@@ -204,7 +204,7 @@ function readForward(m: wire.Forward): Forward {
     id: whole(m.id, 'forward.id'),
     incarnation,
     log: logName(m.log),
-    entries: entries.kept(),
+    entries: entries.detached(),
     retry,
     relayed,
     fast,
@@ -282,7 +282,7 @@ function readRefused(m: wire.Refused): Refused {
     code: codeOf(m.code),
     message: shortened(m.message),
     outcome: readEnum(OUTCOMES, m.outcome, 'refused.outcome'),
-    reason: reasonOf(m.reason),
+    reason: parseReason(m.reason),
     chosenBelow: m.chosenBelow === undefined ? undefined : whole(m.chosenBelow, 'refused.chosen_below'),
     leader: m.leader === undefined ? undefined : member(m.leader, 'refused.leader'),
   };

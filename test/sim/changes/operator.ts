@@ -2,7 +2,7 @@
 import { assertNever } from '../../../shared/base/assert.ts';
 import { messageOf, SynodError } from '../../../shared/base/errors.ts';
 import type { Configurations } from '../../../services/acceptor/reconfiguration/configurations.ts';
-import type { Wish } from '../../../shared/reconfiguration/plan.ts';
+import type { RequestedChange } from '../../../shared/reconfiguration/plan.ts';
 import type { Configuration } from '../../../shared/membership/configuration.ts';
 import type { Prng } from '../../support/prng.ts';
 import { addressOf, type SimAcceptor } from '../acceptor.ts';
@@ -161,7 +161,7 @@ export class Operator {
       );
   }
 
-  #wish(present: readonly Holder[], { members, quorums }: Change): Wish {
+  #wish(present: readonly Holder[], { members, quorums }: Change): RequestedChange {
     const isMember = (id: number): boolean => present.some(({ acceptor }) => acceptor === id);
     return {
       replace: present.flatMap(({ acceptor, disk }) =>

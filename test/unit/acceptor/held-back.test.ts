@@ -231,7 +231,7 @@ describe('a log that no learner holds', () => {
     hold(a, 'trimmed', 1);
     let logs = 0;
     while (fill(a, `log ${logs}`) > 0) logs++;
-    expect(a.machine.state.totals.kept).toBeLessThan(7 * MIB);
+    expect(a.machine.state.totals.liveWeight).toBeLessThan(7 * MIB);
     expect([vote(a, 'trimmed', 1), vote(a, 'trimmed', 2), vote(a, 'synod.own', 0)]).toEqual([
       'accepted',
       'space',

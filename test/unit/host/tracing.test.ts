@@ -16,7 +16,7 @@ function refusing(log: string): (after?: number, start?: number) => Answer {
   const { tracer, service } = new Tracing({ self, log: silentLog });
   const why = `log "${log}" was ended: it takes no more values`;
   for (let at = 0; at < RECENT_LIMITS.steps; at++)
-    tracer.recent.deed({ kind: 'answered', log, count: 1, word: 'refused', why, isDeed: true });
+    tracer.recent.addStep({ kind: 'answered', log, count: 1, word: 'refused', why, isRoleStep: true });
   tracer.recent.waiting = () =>
     Array.from({ length: RECENT_LIMITS.steps }, (_, at) => ({ log, count: at + 1, since: -at }));
   const recent = service.handlers['recent'] as (request: object, call: Call) => Answer;

@@ -131,7 +131,7 @@ class LyingDisk implements Disk {
   list = (): Promise<string[]> => this.#disk.list();
   rename = (from: string, to: string): Promise<void> => this.#disk.rename(from, to);
   remove = (name: string): Promise<void> => this.#disk.remove(name);
-  syncFolder = (): Promise<void> => this.#disk.syncFolder();
+  syncDirectory = (): Promise<void> => this.#disk.syncDirectory();
   async open(name: string, mode: 'read' | 'write' | 'create'): Promise<DiskFile> {
     const file = await this.#disk.open(name, mode);
     return { ...file, sync: () => file.size().then(() => undefined) };

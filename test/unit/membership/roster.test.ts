@@ -97,7 +97,7 @@ class Bench {
 describe('a new cluster', () => {
   test('empty disks make no roster, and say that all are empty once they know that', () => {
     const a = new Bench(1).start(EMPTY_ROSTER_STATE).answer(2, NONE);
-    expect(a.keeper.standing).toMatchObject({ refusal: { kind: 'empty-disk', unheard: [3] } });
+    expect(a.keeper.standing).toMatchObject({ refusal: { kind: 'empty-disk', unconfirmed: [3] } });
     expect(a.answer(3, NONE).of('persist')).toEqual([]);
     expect(a.keeper.standing).toMatchObject({ refusal: { kind: 'all-disks-empty' } });
   });

@@ -15,7 +15,7 @@ import { Subscriptions } from '../../../services/learner/serve/subscriptions.ts'
 import { Batch } from '../../../shared/base/batch.ts';
 import { decodeEntry, encodeEntry } from '../../../shared/machine/entry.ts';
 import { Agreement } from '../../../services/learner/compare/agreement.ts';
-import { payloadOf } from '../../../shared/trace/proposal-match.ts';
+import { decodePayloadPrefix } from '../../../shared/trace/proposal-match.ts';
 import type { ServedService } from '../../../shared/rpc/methods.ts';
 import { ballotText } from '../../../shared/ops/log-rows.ts';
 import { PutRequest, WatchRequest } from '../../../shared/wire/gen-store/etcd/rpc.ts';
@@ -85,7 +85,7 @@ test('the console keeps no keys of a lease while it waits for other leases', asy
 
 test('a traced value does not keep its frame', () => {
   const entry = inLarge(encodeEntry({ kind: 'decree', client: CLIENT, payload: utf8('value') }));
-  expect(payloadOf(entry, 3)?.buffer.byteLength).toBe(3);
+  expect(decodePayloadPrefix(entry, 3)?.buffer.byteLength).toBe(3);
 });
 
 test('a vote does not keep the frame that it came in', () => {

@@ -11,7 +11,7 @@ import { LeaderFlights, portionsOf } from '../../../shared/paxos/proposer/flight
 import { Phase2 } from '../../../shared/paxos/proposer/phase2.ts';
 import { Watched } from '../../../shared/paxos/proposer/progress.ts';
 import { admit, refuse } from '../../../shared/paxos/proposer/proposals.ts';
-import { HeardRound } from '../../../shared/paxos/proposer/rounds.ts';
+import { HighestRound } from '../../../shared/paxos/proposer/rounds.ts';
 import { TAKE_OVERS_MAX } from '../../../shared/paxos/proposer/routing.ts';
 import { Round } from '../../../shared/paxos/proposer/round.ts';
 import { createContext, type Context, type Proposal } from '../../../shared/paxos/proposer/context.ts';
@@ -149,7 +149,7 @@ describe.each<[string, (ctx: Context) => Campaign | Round | Opener]>([
   [
     'a campaign',
     (ctx) => {
-      const campaign = new Campaign(ctx, LOG, classic(1), false, new HeardRound());
+      const campaign = new Campaign(ctx, LOG, classic(1), false, new HighestRound());
       for (const a of [0, 1]) campaign.onWouldPromise(a);
       return campaign;
     },

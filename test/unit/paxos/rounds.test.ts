@@ -3,7 +3,7 @@
 import { describe, expect, test } from '@jest/globals';
 import { LIMITS } from '../../../shared/base/limits.ts';
 import type { Ballot } from '../../../shared/paxos/ballot.ts';
-import { HeardRound, Rounds } from '../../../shared/paxos/proposer/rounds.ts';
+import { HighestRound, Rounds } from '../../../shared/paxos/proposer/rounds.ts';
 import { Acceptors, converse, ProposerRig } from './hearts.ts';
 import { classic, LOG, owner, promised, rejected, vote } from '../../support/paxos.ts';
 
@@ -188,7 +188,7 @@ describe('a log that breaks the rules', () => {
 });
 
 test('the next round fits in a message, whatever round is named', () => {
-  const heard = new HeardRound();
-  heard.hear(classic(2 ** 53 - 1));
+  const heard = new HighestRound();
+  heard.observe(classic(2 ** 53 - 1));
   expect(Number.isSafeInteger(new Rounds().next(LOG, heard.greatest))).toBe(true);
 });

@@ -121,7 +121,7 @@ test('at a shutdown, nothing stays in the window', () => {
 test('payloads go together as far as one Accept and the limit of proposals allow, and count one by one', () => {
   const { intake, submit } = rig(1_200);
   const of = (count: number, bytes: number) => new Array<Uint8Array>(count).fill(new Uint8Array(bytes));
-  const together = (payloads: Uint8Array[]): number => intake.together('a', payloads, 1);
+  const together = (payloads: Uint8Array[]): number => intake.countForProposal('a', payloads, 1);
   expect([of(1_024, 1), of(5, 1), of(5, 400_000), of(5, 1_500_000)].map(together)).toEqual([1_000, 4, 2, 1]);
   submit('a', 1, { entries: Batch.of(of(1_000, 1)) });
   expect(together(of(1_024, 1))).toBe(200);

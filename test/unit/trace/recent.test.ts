@@ -2,12 +2,12 @@
 import { expect, test } from '@jest/globals';
 import { BALLOT_ZERO as ballot } from '../../../shared/paxos/ballot.ts';
 import { RECENT_LIMITS, Recent } from '../../../shared/trace/recent.ts';
-import type { Deed } from '../../../shared/trace/recent.ts';
+import type { RoleStep } from '../../../shared/trace/recent.ts';
 
 const { steps: STEPS, lasting: LASTING, slowMs } = RECENT_LIMITS;
 
-function answered(first: number): Deed {
-  return { kind: 'answered', log: 'orders', first, count: 1, isDeed: true };
+function answered(first: number): RoleStep {
+  return { kind: 'answered', log: 'orders', first, count: 1, isRoleStep: true };
 }
 
 function learn(recent: Recent, first: number, log = 'orders'): void {
@@ -18,8 +18,8 @@ test('all steps of a slow slot, and those of phase 1, outlast the others', () =>
   const recent = new Recent(() => 0);
   recent.note({ kind: 'promised', log: 'orders', ballot, purpose: 'lead' });
   for (const slot of [0, 1]) learn(recent, slot);
-  recent.deed(answered(0), -slowMs);
-  recent.deed(answered(1), 1 - slowMs);
+  recent.addStep(answered(0), -slowMs);
+  recent.addStep(answered(1), 1 - slowMs);
   for (let slot = 2; slot < 2 + STEPS; slot++) learn(recent, slot);
   const { steps, first, lasting } = recent.read(0);
   expect([first, lasting.toSorted()]).toEqual([6, [1, 2, 4]]);
@@ -30,7 +30,7 @@ test('all steps of a slow slot, and those of phase 1, outlast the others', () =>
 test('however many there are of each kind, their number is bounded', () => {
   const recent = new Recent(() => 0);
   for (let slot = 0; slot < 2 * LASTING; slot++) {
-    recent.deed(answered(slot), -slowMs);
+    recent.addStep(answered(slot), -slowMs);
     recent.note({ kind: 'pause', ms: 1 });
   }
   for (let slot = 0; slot < 2 * STEPS; slot++) learn(recent, slot);

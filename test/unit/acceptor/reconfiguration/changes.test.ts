@@ -2,7 +2,7 @@
 import { describe, expect, test } from '@jest/globals';
 import type { Contacts } from '../../../../shared/reconfiguration/contacts.ts';
 import { plan } from '../../../../shared/reconfiguration/plan.ts';
-import type { Wish } from '../../../../shared/reconfiguration/plan.ts';
+import type { RequestedChange } from '../../../../shared/reconfiguration/plan.ts';
 import type { Ballot } from '../../../../shared/paxos/ballot.ts';
 import type { Configuration } from '../../../../shared/membership/configuration.ts';
 import type { Standing } from '../../../../shared/wire/codec/succession.ts';
@@ -12,7 +12,7 @@ import { diskOf, firstOf, memberOf } from '../../../support/configurations.ts';
 
 describe('a plan', () => {
   /** The disks that answer, by acceptor. */
-  function planned(wish: Wish, disks: Record<number, number> = {}): Promise<Configuration> {
+  function planned(wish: RequestedChange, disks: Record<number, number> = {}): Promise<Configuration> {
     const contacts: Pick<Contacts, 'exchange'> = {
       exchange: ({ acceptor }) =>
         disks[acceptor] === undefined ? refuse() : Promise.resolve({ disk: diskOf(disks[acceptor]) } as Standing),
@@ -49,7 +49,7 @@ describe('a plan', () => {
     expect(members.filter(({ isPinned }) => isPinned).map(({ acceptor }) => acceptor)).toEqual([2, 4]);
   });
 
-  test.each<[string, Wish, Record<number, number>?]>([
+  test.each<[string, RequestedChange, Record<number, number>?]>([
     ['acceptor 2 is named twice', { replace: [{ acceptor: 2 }], remove: [2] }],
     ['the change names 5000 acceptors', { remove: Array.from({ length: 5_000 }, (_, id) => id) }],
     ['acceptor 9 is no member', { remove: [9] }],

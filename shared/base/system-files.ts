@@ -2,7 +2,7 @@
  * Names that operating systems create in folders on their own: file systems, file managers, network disks. A folder that holds nothing
  * else counts as empty.
  */
-const NO_MATTER: readonly string[] = [
+const SYSTEM_NAMES: readonly string[] = [
   'lost+found',
   '.DS_Store',
   '.localized',
@@ -19,9 +19,9 @@ const NO_MATTER: readonly string[] = [
   'System Volume Information',
 ];
 /** The trash of a user, and files that were removed while a process on another machine had them open (NFS). */
-const NO_MATTER_BEGINS = ['.Trash-', '.nfs', '._'];
+const SYSTEM_PREFIXES = ['.Trash-', '.nfs', '._'];
 
 /** True for a name that says nothing about what a folder is used for. */
-export function isNoMatter(name: string): boolean {
-  return NO_MATTER.includes(name) || NO_MATTER_BEGINS.some((begin) => name.startsWith(begin));
+export function isSystemFile(name: string): boolean {
+  return SYSTEM_NAMES.includes(name) || SYSTEM_PREFIXES.some((begin) => name.startsWith(begin));
 }
