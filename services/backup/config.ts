@@ -1,11 +1,10 @@
 /** The settings of the follower that writes a backup. */
 import * as z from 'zod';
+import { DAY_MS } from '../../shared/base/timing.ts';
 import { DEFAULT_PORT_BASE } from '../../shared/client/local-ports.ts';
 import { commonSettings } from '../../shared/host/settings.ts';
 import { duration, integer, optional, text } from '../../shared/process/config/values.ts';
 import { IDLE_MS } from './follower.ts';
-
-const DAY_MS = 24 * 3_600_000;
 
 const file = (describe: string) => optional(text({ describe, form: 'FILE' }));
 

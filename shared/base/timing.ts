@@ -1,3 +1,5 @@
+export const DAY_MS = 86_400_000;
+
 /** Every timer of a role derives from one record. No safety argument depends on any of them (R13). All times are milliseconds. */
 export interface Timing {
   /** Between heartbeats, and between looks at what waits. */

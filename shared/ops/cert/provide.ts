@@ -4,11 +4,12 @@
  */
 import { X509Certificate, createHash } from 'node:crypto';
 import { SynodError } from '../../base/errors.ts';
+import { DAY_MS } from '../../base/timing.ts';
 import { idLine, serialLine } from '../../rpc/tls/revoked.ts';
 import { AUTHORITY, distributeAuthority, isTrusted, parsePair, revokeCurrent, revokedLines } from './keys.ts';
 import type { Files, Holder, Keys } from './keys.ts';
 import { trustDomain, isMemberName } from './names.ts';
-import { DAY_MS, clusterOf, dayText, factsOf } from './read.ts';
+import { clusterOf, dayText, factsOf } from './read.ts';
 
 /** A certificate is renewed when less than this remains of its validity. Milliseconds. */
 const RENEW_MS = 120 * DAY_MS;

@@ -16,7 +16,6 @@ export interface Facts {
   readonly until: Date;
 }
 
-export const DAY_MS = 86_400_000;
 const CERTIFICATE = /-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g;
 
 /** Reads a text file. Returns undefined if it does not exist, and throws FAILED_PRECONDITION if it cannot be read. */

@@ -1,6 +1,5 @@
 /** Parses and formats durations and sizes, such as `5s` and `64MiB`, for all settings, flags and files. */
 
-const DAY_MS = 24 * 3_600_000;
 const DURATION_MS: Readonly<Record<string, number>> = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000 };
 /** The spellings of time units. A capital `M` is rejected, because it could mean minutes or months. */
 const TIME_UNITS: readonly (readonly [spelling: RegExp, ms: number])[] = [

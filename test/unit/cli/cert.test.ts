@@ -20,12 +20,12 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { connect, createServer } from 'node:tls';
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
+import { DAY_MS } from '../../../shared/base/timing.ts';
 import { issue, makeAuthority } from '../../../shared/ops/cert/authority.ts';
 import type { Pair } from '../../../shared/ops/cert/authority.ts';
 import { normalizeHosts, ipBytes } from '../../../shared/ops/cert/names.ts';
 import { run } from '../../../services/cli/program.ts';
 
-const DAY_MS = 86_400_000;
 let folder: string;
 let dir: string;
 beforeEach(() => {
