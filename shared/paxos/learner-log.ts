@@ -1,6 +1,5 @@
 /** The state of each log at a learner. */
 import { RangeMap } from '../base/range-map.ts';
-import type { LearnerOptions } from './learner-options.ts';
 import type { QuorumSystem } from './quorum/quorum.ts';
 import { isChosen, describeTallies, type Tally } from './tally.ts';
 
@@ -21,6 +20,7 @@ export interface LearnerLog {
   floor: number;
   /** The time of the last progress or request. */
   progressAt: number;
+  /** The number of requests since the last progress. It selects the stage of the next request (`gap.ts`). */
   step: number;
   /** The first slot of the last request, so that replies from several acceptors cause only one request for the next part. */
   askedFrom: number;
@@ -52,11 +52,6 @@ export function newLog(name: string, now: number): LearnerLog {
     askedFrom: -1,
     isStopped: false,
   };
-}
-
-/** The interval between requests grows while a log makes no progress. Milliseconds. */
-export function requestDelayMs({ step }: LearnerLog, { gapMs, retryMs }: LearnerOptions): number {
-  return step === 0 ? gapMs : retryMs * 2 ** Math.min(6, Math.floor((step - 1) / 4));
 }
 
 /** The next slot is chosen, but its value has not arrived: the acceptors that voted for it have the value. */

@@ -8,10 +8,10 @@ import { Batch } from '../base/batch.ts';
 import { LIMITS } from '../base/limits.ts';
 import { formatBallot, isFast, sameBallot, type Ballot } from './ballot.ts';
 import { FetchWindow } from './fetches.ts';
-import { requestsFor } from './gap.ts';
+import { requestDelayMs, requestsFor, shortenRequestDelay } from './gap.ts';
 import { identityOfOne } from './identity.ts';
 import { logOf, type LearnerEffect, type LearnerEvent } from './learner-events.ts';
-import { newLog, requestDelayMs, waitsFor, type LearnerLog, type LearnerLogStatus } from './learner-log.ts';
+import { newLog, waitsFor, type LearnerLog, type LearnerLogStatus } from './learner-log.ts';
 import { LEARNER_DEFAULTS, type LearnerOptions } from './learner-options.ts';
 import type { ChosenAt, Fetched, ToLearner, Votes } from './messages.ts';
 import type { QuorumSystem } from './quorum/quorum.ts';
@@ -141,7 +141,7 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
         this.#raiseHead(log, event.slot);
         if (log.next > event.slot || this.#now - log.progressAt < this.#options.gapMs) return;
         // A reader waits: the interval between requests becomes short again. The source that was asked last still gets its time to reply.
-        if (log.step >= 8) log.step = 4 + (log.step % 4);
+        shortenRequestDelay(log);
         return void this.#wanted.add(log);
       }
       case 'stopped':
