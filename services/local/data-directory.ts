@@ -16,7 +16,7 @@ import { dirname, join, resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { SynodError, messageOf } from '../../shared/base/errors.ts';
 import { START_WITH } from '../../shared/client/local-ports.ts';
-import { isNoMatter } from '../../shared/base/no-matter.ts';
+import { isSystemFile } from '../../shared/base/system-files.ts';
 import { newId } from '../../shared/process/clock.ts';
 import { inodeOf, isThere, makeFolder, removeFile, replaceFile } from '../../shared/process/files.ts';
 import { diskErrorText } from '../../shared/process/disk-error.ts';
@@ -203,7 +203,7 @@ function readCluster(directory: string, shape: Shape, quorum: string): LocalReco
   const refuse = (why: string): never => {
     throw new SynodError('FAILED_PRECONDITION', `The folder ${directory} ${why}`);
   };
-  const names = listDirectory(directory, refuse).filter((name) => !isNoMatter(name) && !OLD_FILES.includes(name));
+  const names = listDirectory(directory, refuse).filter((name) => !isSystemFile(name) && !OLD_FILES.includes(name));
   const stored = readLocalRecord(directory);
   if (stored === undefined) {
     const others = names.filter((name) => !OWN.test(name) && !MEMBER_DIRECTORY.test(name));

@@ -149,7 +149,7 @@ function stampOf(
 }
 
 /** Encodes steps in order until `bytesMax` is reached. Notes that have no corresponding trace event are skipped. */
-function writeSteps(all: readonly Kept[], bytesMax: number): TraceStep[] {
+function writeSteps(all: readonly RecentStep[], bytesMax: number): TraceStep[] {
   const steps: TraceStep[] = [];
   let bytes = 0;
   for (const { number, what, atMs, ms } of all) {

@@ -7,7 +7,7 @@
 import { readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { Acceptors } from '../../shared/ops/configuration/acceptors.ts';
-import type { Wish } from '../../shared/ops/configuration/acceptors.ts';
+import type { RequestedChange } from '../../shared/ops/configuration/acceptors.ts';
 import { progressOf } from '../../shared/ops/configuration/progress.ts';
 import type { View } from '../../shared/ops/configuration/progress.ts';
 import { SynodError } from '../../shared/base/errors.ts';
@@ -125,7 +125,7 @@ export class Changes {
 
   // ── the operator ─────────────────────────────────────────────────────────────────────────────────────────────────────
 
-  #wish(random: Prng): Wish {
+  #wish(random: Prng): RequestedChange {
     const members = this.members.filter(isAcceptor);
     const spares = this.#ground.crew.of('acceptor').filter((each) => !members.includes(each));
     const coming = spares.length === 0 ? [] : [random.pick(spares)];
@@ -146,7 +146,7 @@ export class Changes {
     return random.pick(wishes);
   }
 
-  #change(wish: Wish): Fault {
+  #change(wish: RequestedChange): Fault {
     const { crew, signal } = this.#ground;
     const [added, removed] = [wish.add?.map(({ acceptor }) => acceptor) ?? [], wish.remove ?? []];
     const named = crew.of('acceptor').filter(({ id }) => [...added, ...removed].includes(id));
@@ -173,7 +173,7 @@ export class Changes {
     };
   }
 
-  async #try(wish: Wish, signal: AbortSignal): Promise<{ readonly isOver: boolean; readonly note: string }> {
+  async #try(wish: RequestedChange, signal: AbortSignal): Promise<{ readonly isOver: boolean; readonly note: string }> {
     const acceptors = this.#acceptors(signal);
     try {
       const plan = await acceptors.plan(wish);

@@ -7,7 +7,7 @@ import { parseHostPort } from '../../../shared/process/config/values.ts';
 import { localClusters } from '../../../shared/client/local-clusters.ts';
 import { changeText } from '../../../shared/membership/differences.ts';
 import { acceptorsOf, withLocalAddresses } from '../../../shared/ops/configuration/operator.ts';
-import type { Acceptors, OnProgress, Plan, Wish } from '../../../shared/ops/configuration/acceptors.ts';
+import type { Acceptors, OnProgress, Plan, RequestedChange } from '../../../shared/ops/configuration/acceptors.ts';
 import { examinePlan } from '../../../shared/ops/configuration/examine.ts';
 import {
   agreeingText,
@@ -128,7 +128,7 @@ async function change(verb: Verb, args: readonly string[], options: ChangeFlags,
 
 /** The step of a change of hosts. That change has been shown and confirmed, so only warnings and progress are printed. */
 export async function changeAcceptors(
-  wish: Wish,
+  wish: RequestedChange,
   { force }: { readonly force: boolean },
   context: Context,
 ): Promise<void> {
@@ -190,7 +190,7 @@ export const configurationCommands = group(
 );
 
 /** Throws UsageError. */
-export function wishOf(verb: Verb, args: readonly string[], options: ChangeFlags): Wish {
+export function wishOf(verb: Verb, args: readonly string[], options: ChangeFlags): RequestedChange {
   const listed = (kind: Exclude<Verb, 'quorum'>): string[] =>
     [...(kind === verb ? args : []), options[kind] ?? []].flat().flatMap((each) => each.split(','));
   const { address } = options;
@@ -229,7 +229,7 @@ function plannedJson(plan: Plan): object {
   return { stage: 'planned', ...plan, survives, warnings: warningsOf(plan) };
 }
 
-function foundLines(last: Configuration, { replace = [] }: Wish): string[] {
+function foundLines(last: Configuration, { replace = [] }: RequestedChange): string[] {
   return [
     `That was the last change: configuration ${last.number}, by ${last.by} at ${formatChangeTime(last) ?? '–'}. Nothing new is begun.`,
     ...(replace.length === 0

@@ -2,7 +2,7 @@
 import { existsSync, readdirSync, statSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { SynodError } from '../../../shared/base/errors.ts';
-import { isNoMatter } from '../../../shared/base/no-matter.ts';
+import { isSystemFile } from '../../../shared/base/system-files.ts';
 import { isQuorumSetting, QUORUM_FORMS, quorumSystem } from '../../../shared/paxos/quorum/setting.ts';
 import { newId } from '../../../shared/process/clock.ts';
 import { configurationId } from '../../../shared/host/configuration.ts';
@@ -90,5 +90,5 @@ export function requireEmpty(plan: Plan, learner: number): void {
 function namesIn(directory: string): string[] {
   if (!existsSync(directory)) return [];
   if (!statSync(directory).isDirectory()) throw new SynodError('FAILED_PRECONDITION', `${directory} is not a folder`);
-  return readdirSync(directory).filter((name) => !isNoMatter(name) && !LOCK.test(name));
+  return readdirSync(directory).filter((name) => !isSystemFile(name) && !LOCK.test(name));
 }

@@ -307,7 +307,7 @@ function removeCluster(directories: readonly string[]): void {
     try {
       for (const name of [RECORD_FILE, `${RECORD_FILE}.tmp`]) remove(join(dirname(directory), name));
       for (const name of readdirSync(directory))
-        if (!isNoMatter(name) && name !== INCOMPLETE) remove(join(directory, name));
+        if (!isSystemFile(name) && name !== INCOMPLETE) remove(join(directory, name));
       // Remove the marker last, so that the directory is still marked as incomplete if this cleanup is interrupted.
       remove(join(directory, INCOMPLETE));
       rmdirSync(directory);

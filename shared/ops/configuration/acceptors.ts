@@ -32,7 +32,7 @@ import type { Holding } from '../diagnosis/durability.ts';
 import { shellText } from '../text.ts';
 import { believed } from '../later.ts';
 
-export type { RequestedChange as Wish } from '../../reconfiguration/plan.ts';
+export type { RequestedChange } from '../../reconfiguration/plan.ts';
 
 export interface AcceptorsOptions {
   /** Addresses of acceptors, which need not be members. The other acceptors are discovered through them. */
@@ -123,7 +123,7 @@ export class Acceptors {
    * Plans a change, has it chosen, and waits until it is done, without asking for confirmation. Resolves with the new
    * configuration, even if an earlier call started the change.
    */
-  async apply(wanted: Wish, onProgress?: OnProgress): Promise<Configuration> {
+  async apply(wanted: RequestedChange, onProgress?: OnProgress): Promise<Configuration> {
     const plan = await this.plan(wanted);
     const chosen = 'successor' in plan ? await this.change(plan, onProgress) : plan;
     await this.done(chosen, onProgress);
@@ -149,7 +149,7 @@ export class Acceptors {
    * Returns the plan for a requested change, without changing anything. If the cluster's latest change already is the
    * requested one, returns the current configuration instead.
    */
-  async plan(wanted: Wish): Promise<Plan | Configuration> {
+  async plan(wanted: RequestedChange): Promise<Plan | Configuration> {
     const { replace = [], add = [], remove = [], quorum = '' } = wanted;
     const request = { replace: replace.map(onWire), add: add.map(onWire), remove: [...remove], quorum };
     const { timeoutMs } = this.#options;

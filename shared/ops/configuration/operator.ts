@@ -7,7 +7,7 @@ import { quorumSystem } from '../../paxos/quorum/setting.ts';
 import { guessedAmong } from '../endpoints.ts';
 import type { Reach } from '../reach.ts';
 import { Acceptors } from './acceptors.ts';
-import type { Wish } from './acceptors.ts';
+import type { RequestedChange } from './acceptors.ts';
 
 /** Returns a client for the acceptors among the endpoints. Throws the errors of `Endpoints.reachable`. */
 export function acceptorsOf({ endpoints, tls, timeoutMs }: Reach, signal: AbortSignal): Acceptors {
@@ -26,10 +26,10 @@ export function acceptorsOf({ endpoints, tls, timeoutMs }: Reach, signal: AbortS
  * original acceptors are skipped, because the members' settings already have their addresses.
  */
 export async function withLocalAddresses(
-  wanted: Wish,
+  wanted: RequestedChange,
   acceptors: Acceptors,
   { endpoints: { portBase } }: Reach,
-): Promise<Wish> {
+): Promise<RequestedChange> {
   const { add = [] } = wanted;
   if (portBase === undefined || add.every(({ address }) => address !== undefined)) return wanted;
   const first = (await acceptors.look()).history.filter(({ number }) => number === 1).flatMap(idsOf);

@@ -1,5 +1,5 @@
 /** Computes the progress of a change of acceptors (R17) from the state that each acceptor reports. */
-import type { Wish } from '../../reconfiguration/plan.ts';
+import type { RequestedChange } from '../../reconfiguration/plan.ts';
 import { setOf } from '../../reconfiguration/peer.ts';
 import { hasBothQuorums, idsOf, positionIn, quorumOf } from '../../membership/configuration.ts';
 import type { Configuration, ConfigurationMember } from '../../membership/configuration.ts';
@@ -87,7 +87,7 @@ export function isSettling(view: View): boolean {
  * Whether the cluster's latest change is the requested one. If so, an interrupted command can resume instead of
  * failing.
  */
-export function isLastChange(view: View, { replace = [], add = [], remove = [], quorum }: Wish): boolean {
+export function isLastChange(view: View, { replace = [], add = [], remove = [], quorum }: RequestedChange): boolean {
   const { present } = view;
   const previous = previousOf(view, present);
   if (previous === undefined) return false;

@@ -96,8 +96,6 @@ export function leadsToRoot(cert: Buffer, ca: Buffer): boolean {
   return own !== undefined && leads(own);
 }
 
-const DAY_MS = 86_400_000;
-
 /**
  * Logs a warning now and once a day if the certificate expires soon. `whose` starts the message, as in "this member's".
  * Returns a function that stops the warnings.

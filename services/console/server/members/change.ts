@@ -6,7 +6,7 @@ import { idsOf, quorumOf } from '../../../../shared/membership/configuration.ts'
 import type { Configuration } from '../../../../shared/membership/configuration.ts';
 import { changeText, differencesOf } from '../../../../shared/membership/differences.ts';
 import type { Difference } from '../../../../shared/membership/differences.ts';
-import type { Acceptors, Plan, Wish } from '../../../../shared/ops/configuration/acceptors.ts';
+import type { Acceptors, Plan, RequestedChange } from '../../../../shared/ops/configuration/acceptors.ts';
 import { examinePlan } from '../../../../shared/ops/configuration/examine.ts';
 import { acceptorsOf, withLocalAddresses } from '../../../../shared/ops/configuration/operator.ts';
 import {
@@ -113,7 +113,7 @@ async function planOf(acceptors: Acceptors, reach: Reach, wish: ChangeWish): Pro
   throw new SynodError('ALREADY_EXISTS', `that was the last change: configuration ${plan.number}${again}`);
 }
 
-function wishOf({ verb, id = 0, address, quorum }: ChangeWish): Wish {
+function wishOf({ verb, id = 0, address, quorum }: ChangeWish): RequestedChange {
   if (verb === 'quorum') return { quorum };
   return verb === 'remove' ? { remove: [id], quorum } : { [verb]: [{ acceptor: id, address }], quorum };
 }
