@@ -1,6 +1,7 @@
 /**
- * A command that reads a learner's folder runs in a child process. LMDB ends whoever reads a damaged page, and a long scan hears no
- * Ctrl-C. The parent is then still there to remove what was begun, and to say why.
+ * Runs a command that reads a learner's data directory in a child process. LMDB crashes the process that reads a
+ * damaged page, and a long synchronous scan cannot react to Ctrl-C. In both cases the parent survives to delete partial
+ * output and to explain what happened.
  */
 import { fork } from 'node:child_process';
 import { once } from 'node:events';
@@ -8,10 +9,10 @@ import { text } from 'node:stream/consumers';
 import { SynodError, messageOf } from '../../shared/base/errors.ts';
 import type { Ended, Io } from './io.ts';
 
-/** The first argument of the child. */
+/** The first argument of the child process, by which synodctl knows that it is the child. */
 export const APART = '--apart';
 
-/** What the parent's `Io` has. `args`: its own command line. */
+/** Returns the parent's part of `Io`. `args` is the parent's own command line, which the child runs again. */
 export function asParent(main: string, args: readonly string[], signal: AbortSignal): Pick<Io, 'apart'> {
   const run = async (): Promise<Ended> => {
     const child = fork(main, [APART, ...args], { stdio: ['inherit', 'inherit', 'pipe', 'ipc'] });
@@ -35,7 +36,10 @@ export function asParent(main: string, args: readonly string[], signal: AbortSig
   };
 }
 
-/** What the child's `Io` has. Once its parent is gone, the child ends at its next pause, so that kill -9 ends the whole command. */
+/**
+ * Returns the child's part of `Io`. If the parent dies, the child kills itself the next time its event loop runs, so
+ * that `kill -9` of the parent ends the whole command.
+ */
 export function asChild(): Pick<Io, 'making'> {
   const end = (): boolean => process.kill(process.pid, 'SIGKILL');
   if (!process.connected) end();

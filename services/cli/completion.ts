@@ -1,4 +1,7 @@
-/** `synodctl completion SHELL`: scripts that complete commands and flags. They are made from the program, and never start it. */
+/**
+ * `synodctl completion SHELL` prints a script that completes commands and flags. The script contains all their names,
+ * so pressing Tab never starts synodctl.
+ */
 import { Argument } from '@commander-js/extra-typings';
 import type { CommandUnknownOpts as Command, Option } from '@commander-js/extra-typings';
 import { OK } from './context.ts';
@@ -6,7 +9,7 @@ import type { Declaration } from './declare.ts';
 import { command } from './declare.ts';
 import { syntax } from './flags.ts';
 
-/** A command, with the words that lead to it: `synodctl log trim`. */
+/** A command with its subcommands and flags. `words` is its full name, such as `synodctl log trim`. */
 interface Found {
   readonly words: string;
   readonly commands: readonly Command[];
@@ -42,7 +45,10 @@ function valuedOf({ options }: Found): string[] {
   return options.flatMap(({ required, short, long }) => (required ? [short ?? [], long ?? []].flat() : []));
 }
 
-/** For bash and zsh. `_synodctl_offer WORD BEFORE…` prints what may stand in the place of WORD; nothing for the value of a flag. */
+/**
+ * Returns the shell functions that bash and zsh share. `_synodctl_offer WORD BEFORE…` prints the candidates for WORD,
+ * given the words before it. It prints nothing if WORD is the value of a flag.
+ */
 function offer(program: Command): string {
   const cases = allOf(program).map((each) => {
     const commands = each.commands.map((command) => command.name()).join(' ');

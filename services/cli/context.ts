@@ -1,4 +1,7 @@
-/** What all commands share. */
+/**
+ * The context of a command that calls a cluster: the members' addresses, the credentials, the time limit and the
+ * output.
+ */
 import { DEFAULT_TIMING } from '../../shared/base/timing.ts';
 import { connect } from '../../shared/client/index.ts';
 import type { SynodClient } from '../../shared/client/index.ts';
@@ -27,12 +30,12 @@ export async function contextOf(options: CommonOptions, io: Io): Promise<Context
   };
 }
 
-/** Milliseconds. */
+/** Returns the time limit of the command in milliseconds. */
 export function timeoutOf({ timeout }: Pick<CommonOptions, 'timeout'>): number {
   return timeout ?? DEFAULT_TIMING.callMs;
 }
 
-/** Runs with a client that knows these roles, and closes it. */
+/** Calls `run` with a client that is connected to the given roles, and closes the client afterwards. */
 export async function withClient<T>(
   context: Context,
   roles: readonly RoleName[],

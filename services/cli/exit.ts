@@ -1,24 +1,27 @@
-/** What a command ends with: its exit code, and one line on standard error when it failed (R15). */
+/**
+ * R15: a command ends with an exit code that tells whether it may have had an effect, and with one line on standard
+ * error if it failed.
+ */
 import { SynodError, messageOf } from '../../shared/base/errors.ts';
 import { ClientError } from '../../shared/client/index.ts';
 import { DemoError } from '../../shared/ops/demo/stage.ts';
 import { showLine } from '../../shared/ops/text.ts';
 import { UsageError } from '../../shared/ops/usage.ts';
 
-/** Exit codes of every command; part of what scripts rely on. */
+/** The exit codes of all commands. Scripts rely on them. */
 export const EXIT = {
   ok: 0,
-  /** Refused or failed, and what is named in the error changed nothing (outcome none). */
+  /** The operation that the error names was refused or failed, and had no effect. */
   refused: 1,
   /** The command line is wrong. */
   usage: 2,
-  /** It may or may not have happened (outcome unknown). */
+  /** The operation may or may not have taken effect. */
   unknown: 3,
-  /** Nobody answers. */
+  /** No member could be reached. */
   unreachable: 4,
   /** A journal is damaged. */
   damaged: 5,
-  /** Ctrl-C came before anything was done. */
+  /** The user pressed Ctrl-C before the command had changed anything. */
   interrupted: 130,
 } as const;
 
@@ -27,16 +30,16 @@ Exit codes: 0 done; 1 refused: what was refused had no effect; 2 wrong usage;
 3 outcome unknown: it may have taken effect; 4 nobody answers;
 5 a journal is damaged; 130 interrupted before anything was done.`;
 
-/** What is said of a change that Ctrl-C came into. */
+/** The error message for a change that was interrupted after it had been sent. */
 export const INTERRUPTED = 'interrupted before there was an answer: it may have taken effect, or may still do so';
 
-/** Some of what was asked for is done, and the rest was not tried. */
+/** The command did part of its work, and did not attempt the rest. */
 export class PartialError extends Error {
   override readonly name = 'PartialError';
   readonly code: 'PARTIAL' | 'ABORTED' = 'PARTIAL';
-  /** Of what was tried, all together. */
+  /** The combined exit code of everything that was attempted. */
   readonly exitCode: number;
-  /** What a script needs to go on from there. */
+  /** Extra fields for the JSON error, from which a script can tell where to resume. */
   readonly facts: Readonly<Record<string, unknown>>;
   constructor(message: string, exitCode: number, facts: Readonly<Record<string, unknown>> = {}) {
     super(message);
@@ -45,7 +48,10 @@ export class PartialError extends Error {
   }
 }
 
-/** A lock or a lead was lost while it was held. Its line lacks the words for a write that may yet take effect; the exit code is the same, because the holder's work may be unfinished. */
+/**
+ * A lock or a leadership was lost while the command held it. The exit code is 3 (unknown), because the holder's work
+ * may be unfinished. The error line does not say "it may have taken effect", because no write is pending.
+ */
 export class LostError extends PartialError {
   override readonly code = 'ABORTED';
   constructor(message: string) {
@@ -57,7 +63,7 @@ export function nothingDone(): PartialError {
   return new PartialError('interrupted, and nothing was done', EXIT.interrupted);
 }
 
-/** The code of several outcomes together: one that is not known makes all of it unknown. */
+/** Combines two exit codes. If either outcome is unknown, so is the whole. */
 export function worseCode(a: number, b: number): number {
   return a === EXIT.unknown || b === EXIT.unknown ? EXIT.unknown : Math.max(a, b);
 }
@@ -70,9 +76,10 @@ export function exitCodeOf(error: unknown): number {
   return error instanceof SynodError && error.outcome === 'none' ? EXIT.refused : EXIT.unknown;
 }
 
-/** One line for a person, or one JSON object. */
+/** Formats an error as one line of text, or as one JSON object. */
 export function errorLine(error: unknown, json: boolean): string {
-  // A line break between quotes may be part of a name: with a space in its place, it would be another name. Names can hold quotes, too.
+  // Join the lines of the message, but keep line breaks between quotes: they may be part of a name, which a space would
+  // turn into another name. The match runs to the last quote, because names can contain quotes too.
   const whole = messageOf(error).replaceAll(/(".*")|\s*\n\s*/gs, (_, quoted?: string) => quoted ?? ' ');
   const message = json ? whole : showLine(whole);
   if (error instanceof UsageError)
@@ -90,7 +97,7 @@ export function errorLine(error: unknown, json: boolean): string {
     outcome === 'none'
       ? 'outcome none: nothing was changed'
       : 'outcome unknown: it may have taken effect, or still may';
-  // The member that was called may be well, and may only have waited for others.
+  // After a timeout, point to `status`: the member that was called may be healthy, and may only have waited for others.
   const hint = code === 'DEADLINE_EXCEEDED' && !message.includes('synodctl status') ? '; see synodctl status' : '';
   return `synodctl: ${message}${hint} [${code}, ${meaning}]`;
 }

@@ -1,4 +1,4 @@
-/** The outside of a command, which tests can replace. */
+/** A command's access to its process: standard streams, terminal, environment and signals. Tests pass their own. */
 import { createInterface } from 'node:readline/promises';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { SynodError } from '../../shared/base/errors.ts';
@@ -10,56 +10,65 @@ import { nothingDone } from './exit.ts';
 export interface Io extends Surroundings {
   readonly out: (line: string) => void;
   readonly err: (line: string) => void;
-  /** Takes bytes as they are, where standard output is no terminal. */
+  /** Writes raw bytes to standard output. Missing if standard output is a terminal. */
   readonly pipe?: (bytes: Uint8Array) => void;
   /** Standard input. */
   readonly input: AsyncIterable<Uint8Array | string>;
-  /** False when standard input is a terminal, where nobody means it as a list of values. */
+  /** True if standard input is a pipe or a file. Commands read values from it by default only then. */
   readonly piped: boolean;
-  /** Cells of a terminal's line. Default 80. */
+  /** The width of the terminal in columns. Default: 80. */
   readonly columns?: number;
-  /** Whether colours are shown. Default: not. */
+  /** Whether to print colours. Default: false. */
   readonly color?: boolean;
-  /** Comes when the user gives up (Ctrl-C). */
+  /** Aborted when the user interrupts the command, as with Ctrl-C. */
   readonly signal: AbortSignal;
-  /** Something is in force that is to be undone: the first Ctrl-C waits for that. Call what is given once it is done. */
+  /**
+   * Declares that the command has something to clean up, such as a held lock, so that the first Ctrl-C waits instead of
+   * ending the process. Call the returned function when the cleanup is done.
+   */
   readonly undoing?: () => () => void;
   /**
-   * Something is being changed, step by step: that nobody reads what is said of it is no reason to leave it half done. Call it before
-   * the first step. It throws if the command was interrupted by then.
+   * Call this before the first step of a change. From then on the command continues even if its standard output is
+   * closed, so that the change is not left half done. Throws if the command has already been interrupted.
    */
   readonly changing?: () => void;
-  /** Runs the whole command again in a child process. Missing in that child, and where the command is not a process of its own. */
+  /**
+   * Runs the whole command again in a child process. Missing in that child, and when synodctl runs inside another
+   * program, such as a test.
+   */
   readonly apart?: () => Promise<Ended>;
-  /** In that child: tells the parent what is about to be made. */
+  /**
+   * Exists only in that child. Reports the paths that it is about to create, so that the parent can delete them if the
+   * child dies.
+   */
   readonly making?: (paths: readonly string[]) => Promise<void>;
-  /** Reads a line without showing it, where standard input is a terminal. */
+  /** Reads a line without echoing it. Missing if standard input is not a terminal. */
   readonly askSecret?: (prompt: string) => Promise<string>;
-  /** The terminal, where both input and output are one. */
+  /** Full-screen access to the terminal. Missing unless both standard input and standard output are a terminal. */
   readonly screen?: Screen;
 }
 
 /** How a child process ended. */
 export interface Ended {
-  /** Its exit code, or the signal. */
+  /** The child's exit code, or the signal that killed it. */
   readonly end: number | NodeJS.Signals;
-  /** Its standard error. */
+  /** Everything that the child wrote to standard error. */
   readonly said: string;
-  /** What it last gave to `making`. */
+  /** The paths that the child last reported with `reportPaths`. */
   readonly made: readonly string[];
 }
 
-/** A terminal that is drawn on as a whole. */
+/** A terminal in full-screen mode. */
 export interface Screen {
   readonly columns: () => number;
   readonly rows: () => number;
-  /** Begins, and tells of keys as they come; returns what ends it and leaves the terminal as it was. */
+  /** Enters full-screen mode, and calls `onKey` for each key press. Returns a function that restores the terminal. */
   readonly open: (onKey: (key: string) => void) => () => void;
-  /** Puts these lines in place of what is there. */
+  /** Replaces the contents of the screen with these lines. */
   readonly draw: (lines: readonly string[]) => void;
 }
 
-/** The outside of this process. */
+/** Returns the `Io` of the real process. */
 export function processIo(signal: AbortSignal): Io {
   const { stdin, stdout, env } = process;
   return {
@@ -89,11 +98,12 @@ export function processIo(signal: AbortSignal): Io {
 }
 
 /**
- * Ctrl-C also ends the program that writes to a pipe, so what was read may be cut off. Node can report the end of the input before the
- * signal. Wait for this before you use such input, and then check `Io.signal`.
+ * Waits until Node has delivered any pending signal. Ctrl-C also ends the program that writes into our pipe, so the
+ * input may be truncated, and Node can report its end before the signal. Await this before you use piped input, and
+ * then check `Io.signal`.
  */
 export async function signalsHeard(): Promise<void> {
-  // The first tick may be the one that has read the input.
+  // Wait for two turns of the event loop, because the first may be the same one that read the input.
   await nextTurn();
   await nextTurn();
 }
@@ -103,7 +113,7 @@ async function* wholeInput(input: Io['input']): Io['input'] {
   await signalsHeard();
 }
 
-/** What a person answers: the first line of standard input, trimmed. */
+/** Returns the first line of standard input, trimmed. */
 export async function readLine({ input }: Pick<Io, 'input'>): Promise<string> {
   let typed = '';
   for await (const part of input) {
@@ -113,7 +123,7 @@ export async function readLine({ input }: Pick<Io, 'input'>): Promise<string> {
   return typed.split('\n')[0]?.trim() ?? '';
 }
 
-/** Asks whether to go on with what was shown. Rejects unless the answer is yes. */
+/** Asks the user to confirm what was just printed. Rejects unless the answer is yes. */
 export async function requireYes(io: Pick<Io, 'input' | 'err'>): Promise<void> {
   io.err('Go on? Type yes:');
   if (!/^y(es)?$/i.test(await readLine(io)))
@@ -133,7 +143,8 @@ export async function confirmDeletion(
 
 /** Reads a line at the terminal without showing it. Rejects after Ctrl-C or Ctrl-D. */
 async function askSecret(prompt: string, signal: AbortSignal): Promise<string> {
-  // Without an output, nothing is echoed. The terminal stops echoing before the prompt invites anybody to type.
+  // readline echoes nothing if it has no output. Create it before writing the prompt, so that echo is already off when
+  // the user starts to type.
   const lines = createInterface({ input: process.stdin, terminal: true, historySize: 0, signal });
   process.stderr.write(prompt);
   try {

@@ -1,4 +1,7 @@
-/** `synodctl`. */
+/**
+ * The entry point of `synodctl`. It handles signals and closed output streams, runs the command, and exits with its
+ * code.
+ */
 import { isatty } from 'node:tty';
 import { closeStrayDebugger } from '../../shared/process/lifecycle.ts';
 import { APART, asChild, asParent } from './child-process.ts';
@@ -8,7 +11,7 @@ import type { Io } from './io.ts';
 import { run } from './program.ts';
 import { terminal } from './terminal.ts';
 
-/** How long a command that does not listen, and one that has something to undo, goes on after Ctrl-C. Milliseconds. */
+/** How long the process may continue after Ctrl-C, in milliseconds: normally, and while a cleanup is pending. */
 const LEAVE_MS = 500;
 const UNDO_MS = 20_000;
 
@@ -16,16 +19,19 @@ const isChild = process.argv[2] === APART;
 const args = process.argv.slice(isChild ? 3 : 2);
 const abort = new AbortController();
 let undoing = 0;
-/** Of what has interrupted the command: a signal, or the end of its reader. */
+/**
+ * The exit code for an interrupted command. It depends on the cause: which signal arrived, or that standard output was
+ * closed.
+ */
 let interruptedCode: number = EXIT.interrupted;
 let isChanging = false;
 let isOutputLost = false;
-// Only a terminal that closes means its SIGHUP; Node does not keep what nohup has set. Without a listener, SIGUSR1 would open Node's
-// debugger in a process that may have an operator's key.
+// Ignore SIGHUP unless there is a terminal, because Node does not inherit nohup's setting to ignore it. Always ignore
+// SIGUSR1: without a listener, it would open Node's debugger in a process that may hold an operator's key.
 const hasTerminal = [0, 1, 2].some(isatty);
 for (const signal of ['SIGUSR1', ...(hasTerminal ? [] : ['SIGHUP'])]) process.on(signal, () => undefined);
 closeStrayDebugger();
-// A child ends at once, and its parent cleans up.
+// The child process installs no handlers, so a signal ends it at once. Its parent cleans up after it.
 if (!isChild)
   for (const [signal, exitCode] of [
     ['SIGINT', EXIT.interrupted],
@@ -34,27 +40,32 @@ if (!isChild)
   ] as const)
     process.once(signal, () => {
       giveUp(exitCode, LEAVE_MS);
-      // A second Ctrl-C ends at once.
+      // A second Ctrl-C ends the process without waiting for cleanups.
       process.once(signal, () => leave(exitCode));
     });
 process.stdout.on('error', (error: NodeJS.ErrnoException) => {
-  // A reader that went away, such as head, is no error; any other error, such as a full disk, has cut off the output.
+  // EPIPE means that the reader has quit, as `head` does, which is not a failure. Any other error, such as a full disk,
+  // means that output was lost.
   const isGone = error.code === 'EPIPE';
   if (!isGone && !isOutputLost)
     console.error(`synodctl: standard output cannot be written, so some of it is missing: ${error.message}`);
   isOutputLost ||= !isGone;
-  // A change goes on without its output, and the exit code tells how it went.
+  // Stop the command, unless it is changing something. A change runs to its end without output, and the exit code
+  // reports its result.
   if (!isChanging && !abort.signal.aborted) giveUp(codeOf(EXIT.ok), 0);
 });
-// Nor is one of the errors.
+// Ignore a closed stderr: there is nowhere left to report it.
 process.stderr.on('error', () => undefined);
 
-/** Output that is missing is a failure, whatever else succeeded. Nothing says any more what a change led to. */
+/**
+ * Turns the exit code into a failure if output was lost. If the command was changing something, the report of its
+ * result is lost, so the outcome is unknown.
+ */
 function codeOf(code: number): number {
   return isOutputLost ? worseCode(code, isChanging ? EXIT.unknown : EXIT.refused) : code;
 }
 
-/** Ends the command after `ms`, or once what is in force is undone. */
+/** Aborts the command, and exits after `ms`. If a cleanup is pending, waits for it, up to `CLEANUP_MS`. */
 function giveUp(code: number, ms: number): void {
   interruptedCode = code;
   abort.abort();
@@ -66,7 +77,7 @@ function giveUp(code: number, ms: number): void {
   setTimeout(look, ms).unref();
 }
 
-/** Ends a command that was interrupted. What it was changing may go on without it. */
+/** Exits after an interruption. If a change has begun, the cluster may still complete it, so the outcome is unknown. */
 function leave(code: number): never {
   if (isChanging) console.error(`synodctl: ${INTERRUPTED}`);
   process.exit(isChanging ? EXIT.unknown : code);
@@ -86,10 +97,12 @@ const io: Io = {
 };
 
 const code = await run(args, io);
-// A connection that nobody accepts would keep this process alive for minutes after everything is said.
+// Flush the output and exit explicitly: a connection attempt that is never answered would keep the process alive for
+// minutes.
 for (const stream of [process.stdout, process.stderr])
   await new Promise((resolve) => {
-    // Even an empty write fails on a full device. The error of an earlier write is reported within a tick.
+    // Do not write if nothing is buffered, because even an empty write fails on a full device. Waiting one tick is
+    // enough to receive the error of an earlier write.
     if (stream.writableLength === 0) setImmediate(resolve);
     else stream.write('', resolve);
   });

@@ -1,10 +1,13 @@
-/** Members by name on a command line: `acceptor-1`, `proposers`, `all`, `clients`. */
+/**
+ * Parses the names of members and of groups on the command line, such as `acceptor-1`, `proposers`, `all` and
+ * `clients`.
+ */
 import type { FaultPeer } from '../../shared/client/faults.ts';
 import { ROLES } from '../../shared/ops/endpoints.ts';
 import type { Endpoints, Place, RoleName } from '../../shared/ops/endpoints.ts';
 import { UsageError } from '../../shared/ops/usage.ts';
 
-/** A member, or all clients, which have no place where they could be asked for something. */
+/** One member, or all clients. Clients have no address that synodctl could call, so their `place` is undefined. */
 export interface Named {
   readonly name: string;
   readonly peer: FaultPeer;
@@ -19,8 +22,8 @@ export interface Sides {
 const CLIENTS: Named = { name: 'clients', peer: { role: 'client', id: undefined }, place: undefined };
 
 /**
- * Reads `A[,B…] WORD C[,D…]`. A group (`acceptors`, `proposers`, `learners`, `all`) leaves out whom the other side names. Throws
- * UsageError, with the names that are known.
+ * Parses `A[,B…] WORD C[,D…]` into its two sides. A group (`acceptors`, `proposers`, `learners`, `all`) excludes the
+ * members that the other side names individually. Throws UsageError, which lists the known names if one is unknown.
  */
 export function readSides(words: readonly string[], word: 'from' | 'to', endpoints: Endpoints): Sides {
   const at = words.indexOf(word);
@@ -50,7 +53,10 @@ function listed(words: readonly string[]): string[] {
     .filter((name) => name !== '');
 }
 
-/** The member or group of a single name; undefined for the name of a group. Throws UsageError for what is neither. */
+/**
+ * Resolves the name of one member, or `clients`. Returns undefined for the name of a group, and throws UsageError for
+ * an unknown name.
+ */
 function one(name: string, endpoints: Endpoints): Named | undefined {
   if (name === CLIENTS.name) return CLIENTS;
   if (group(name, endpoints) !== undefined) return undefined;
@@ -70,8 +76,8 @@ function group(name: string, endpoints: Endpoints): Named[] | undefined {
 }
 
 /**
- * The places under the ids that their members have `told`. An unreachable one keeps the id of its position, unless another member has that id:
- * then it gets the lowest id that is free in its role.
+ * Gives each place the id that its member has reported. A member that did not answer keeps the id of its position in
+ * the list, unless another member has reported that id; it then gets the lowest free id of its role.
  */
 export function withIds(places: readonly Place[], told: readonly (number | undefined)[]): Place[] {
   const known = places.map((place, at) => ({ ...place, id: told[at] ?? place.id }));
@@ -86,7 +92,7 @@ export function withIds(places: readonly Place[], told: readonly (number | undef
   });
 }
 
-/** `acceptor-1` */
+/** Returns a name such as `acceptor-1`. */
 export function nameOf({ role, id }: Pick<Place, 'role' | 'id'>): string {
   return `${role}-${id}`;
 }

@@ -1,12 +1,18 @@
-/** A change that is one call. Its client may first connect, log in or open a session, and must not send the change after Ctrl-C. */
+/**
+ * Handles Ctrl-C for a change that is a single call. The client may first have to connect, log in or open a session,
+ * and it must not send the change if Ctrl-C arrives meanwhile.
+ */
 import { SynodError } from '../../shared/base/errors.ts';
 import { EXIT, INTERRUPTED, nothingDone, PartialError } from './exit.ts';
 import type { Io } from './io.ts';
 
-/** Ctrl-C closes the client. It then rejects with a PartialError that says whether the change may have taken effect. */
+/**
+ * Runs `change`, and closes the client on Ctrl-C. In that case it rejects with a PartialError that says whether the
+ * change may have taken effect.
+ */
 export async function changeBy<T>(io: Io, client: { close(): void }, change: () => Promise<T>): Promise<T> {
   const isInterrupted = (): boolean => io.signal.aborted;
-  // `changing` refuses only the first change of a command.
+  // Check for an interruption here too, because `io.changing` checks only before the first change of a command.
   if (isInterrupted()) throw nothingDone();
   io.changing?.();
   const close = (): void => {

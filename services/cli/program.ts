@@ -52,7 +52,7 @@ const COMMANDS: Readonly<Record<string, readonly Declaration[]>> = {
   'Help:': [completionCommand],
 };
 
-/** Runs one command line (without node and the program's name). Resolves to the exit code; never fails. */
+/** Runs one command line, given without `node` and the program's name. Resolves to the exit code, and never rejects. */
 export async function run(argv: readonly string[], io: Io): Promise<number> {
   let code: number = EXIT.ok;
   const change = { begun: false };
@@ -66,9 +66,10 @@ export async function run(argv: readonly string[], io: Io): Promise<number> {
     await program.parseAsync([...argv], { from: 'user' });
     return code;
   } catch (error) {
-    // Commander has printed what is wrong, or the help that was asked for.
+    // Commander has already printed the usage error, or the help that was requested.
     if (error instanceof CommanderError) return error.exitCode === 0 ? EXIT.ok : EXIT.usage;
-    // An interrupted command is silent, unless it may have changed something. Those whose usual end is Ctrl-C do not throw.
+    // After Ctrl-C, print no error unless the command may have changed something. Commands that normally end with
+    // Ctrl-C, such as `subscribe`, do not get here.
     if (io.signal.aborted && !change.begun && !(error instanceof PartialError)) return EXIT.interrupted;
     io.err(errorLine(error, argv.includes('--json')));
     return exitCodeOf(error);
@@ -93,7 +94,7 @@ export function programOf(io: Io, done: (code: number) => void): CommandUnknownO
         write(text.replace(/^error: /, 'synodctl: '));
       },
     })
-    // With its arguments, a command's name would leave too little room to wrap the summaries at 80 columns.
+    // List commands without their arguments, which would leave too little room to wrap the summaries at 80 columns.
     .configureHelp({ subcommandTerm: (command) => command.name() })
     .showHelpAfterError('(see --help)')
     .enablePositionalOptions()

@@ -1,4 +1,7 @@
-/** What init makes, in Secrets of its pod's namespace. No manifest has them, so they stay when the workloads are deleted. */
+/**
+ * On Kubernetes, `synodctl init` stores the cluster's record, settings and certificates in Secrets of its pod's
+ * namespace. The Secrets are in no manifest, so they survive the deletion of the workloads.
+ */
 import { randomBytes } from 'node:crypto';
 import * as z from 'zod';
 import { SynodError, messageOf } from '../../shared/base/errors.ts';
@@ -13,10 +16,15 @@ import type { ClusterRecord } from '../../shared/ops/directory/record.ts';
 import { OPERATOR, RECORD, RECORD_REMEDY } from '../../shared/ops/directory/site.ts';
 import type { Settings, Site } from '../../shared/ops/directory/site.ts';
 
-/** The name of the record in the manifests. Other names have the prefix and the suffix that it has. */
+/**
+ * The default name of the record's Secret. If the actual name has a prefix or a suffix, all other names get them too.
+ */
 const USUAL_RECORD = 'synod-init';
 const SETTINGS = 'cluster';
-/** The Secret `synod-console`. A console that drew its own token would print it into the pod's log. */
+/**
+ * Stands for the Secret `synod-console`, which holds the console's access token. Without it, the console would generate
+ * a token and print it into the pod's log.
+ */
 const TOKEN = 'token';
 
 const secret = z.looseObject({
@@ -30,11 +38,11 @@ export interface SecretsOptions {
   readonly namespace: string;
   /** The name of the record's Secret. */
   readonly record: string;
-  /** SYNOD_ACCEPTORS */
+  /** The list of acceptors, in the form of SYNOD_ACCEPTORS. */
   readonly acceptors: string | undefined;
   /** Further hosts for the certificates of all members. */
   readonly hosts: readonly string[];
-  /** The id of the console. */
+  /** The identity in the console's certificate, such as `reader/console`. */
   readonly console: string;
 }
 
@@ -44,7 +52,7 @@ export class Secrets implements Site {
   settings: Settings = {};
   record: ClusterRecord | undefined;
   readonly #options: SecretsOptions;
-  /** As they were last read or written. */
+  /** Each Secret as it was last read or written; undefined if it did not exist. */
   readonly #seen = new Map<string, Secret | undefined>();
 
   static async open(options: SecretsOptions): Promise<Secrets> {
@@ -62,7 +70,8 @@ export class Secrets implements Site {
     this.acceptors = addressesOf(parseMembers('acceptor', options.acceptors, 'SYNOD_ACCEPTORS'));
     const { namespace } = options;
     const domains = ['', `.${namespace}`, `.${namespace}.svc`, `.${namespace}.svc.cluster.local`];
-    // All pods of a role mount one Secret. Prometheus calls them by their addresses, and a port-forward as localhost.
+    // All pods of a role mount the same Secret, so one certificate must fit them all. It also names `synod-metrics` for
+    // Prometheus, which calls pods by IP address, and `localhost` for a port-forward.
     const member = (role: string, ...services: string[]): Holder => ({
       name: role,
       id: role,
@@ -136,8 +145,9 @@ export class Secrets implements Site {
   }
 
   /**
-   * A Role can limit the creation of Secrets to some names only if they are created by a server-side apply. A new one has a manager of its
-   * own, so that it conflicts with what another init has created meanwhile; for one that is there, its version does that.
+   * Creates or updates a Secret. It is created by a server-side apply, because only then can an RBAC Role restrict
+   * creation to certain names. A random field manager makes the apply conflict if a concurrent init has created the
+   * Secret. An update conflicts through its `resourceVersion`.
    */
   async #apply(name: string, data: Files): Promise<void> {
     const old = this.#seen.get(name);
@@ -168,7 +178,7 @@ export class Secrets implements Site {
     return this.#named(name === AUTHORITY || name === SETTINGS ? name : `${name}-tls`);
   }
 
-  /** `read` → `team-synod-read` */
+  /** Returns the name of a Kubernetes object: `read` becomes `team-synod-read` if the record is `team-synod-init`. */
   #named(name: string): string {
     return this.#options.record.replace(USUAL_RECORD, `synod-${name}`);
   }

@@ -1,4 +1,4 @@
-/** Sentences and tables for a person: as wide as the terminal, or 80 columns, and with states in colour where colours are shown. */
+/** Lays out paragraphs and tables for the width of the terminal (80 columns by default), and colours states. */
 import { styleText } from 'node:util';
 import type { Io } from './io.ts';
 import { columnsOf, showLine } from '../../shared/ops/text.ts';
@@ -26,7 +26,7 @@ export const MEMBER_TONES: Readonly<Record<string, Tone>> = {
 /** A line of a table. */
 export interface Row {
   readonly cells: readonly (string | State)[];
-  /** Each is printed below the cells. */
+  /** Each note is printed on its own line below the row. */
   readonly notes?: readonly string[];
 }
 
@@ -89,7 +89,10 @@ export function paint({ text, tone }: State): string {
   return tone === undefined ? text : styleText(COLORS[tone], text, { validateStream: false });
 }
 
-/** Lines after the first leave room for an indent. A word that is longer than a line stays whole. */
+/**
+ * Wraps a text between words. Lines after the first are shorter, to leave room for an indent. A word that is longer
+ * than a line is not split.
+ */
 function wrap(text: string, columns: number): string[] {
   const lines: string[] = [];
   let line = '';

@@ -1,4 +1,4 @@
-/** The terminal as a screen: what is drawn goes to its second page, so that at the end everything is as it was. */
+/** Full-screen mode. It draws on the terminal's alternate screen, so the earlier contents reappear at the end. */
 import type { ReadStream, WriteStream } from 'node:tty';
 import type { Screen } from './io.ts';
 
@@ -24,7 +24,7 @@ export function terminal(input: ReadStream, output: WriteStream): Screen {
         input.pause();
         output.write(END);
       };
-      // However this process ends, but by kill −9: nobody wants to be left with a terminal that shows no cursor.
+      // Restore the terminal however the process ends, except by SIGKILL. Otherwise the user is left without a cursor.
       const onStop = (): void => {
         process.exit(143);
       };
@@ -36,7 +36,8 @@ export function terminal(input: ReadStream, output: WriteStream): Screen {
       return close;
     },
     draw: (lines) => {
-      // Emptied first: at the end of a full line the cursor stands on its last character.
+      // Erase each line before writing it, not after: at the end of a full line the cursor is on the last character,
+      // which would be erased too.
       const text = lines.map((line) => EMPTY_LINE + line).join('\r\n');
       output.write(HOME + text + (lines.length < output.rows ? `\r\n${REST_OF_SCREEN}` : ''));
     },

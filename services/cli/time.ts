@@ -1,8 +1,11 @@
-/** A time on the command line. */
+/** Parses a point in time that is given on the command line. */
 import { UsageError } from '../../shared/ops/usage.ts';
 import { readDuration } from '../../shared/process/config/units.ts';
 
-/** The zone may follow after a space, as `date`, Go and git print it. Temporal checks the rest. */
+/**
+ * Splits a time into its parts, and leaves their validation to Temporal. A space may precede the offset, as `date`, Go
+ * and git print it.
+ */
 const TIME =
   /^(?<local>\d{4}-\d\d-\d\d(?:[T ]\d\d:\d\d(?::\d\d(?:[.,]\d+)?)?)?) ?(?<offset>Z|UTC|GMT|[+-]\d\d(?::?\d\d)?(?: [A-Z]{3,5})?)?(?:\[(?<zone>[^\]]+)\])?$/i;
 
@@ -29,14 +32,20 @@ export function parseTime(given: string, name: string, now: number): number {
   );
 }
 
-/** Node takes a `TZ` that it does not understand for UTC, so a name in that variable is checked like one in brackets. */
+/**
+ * Returns the name of the local time zone. Node silently uses UTC if it does not understand `TZ`, so return a name in
+ * that variable as it is, for `inZone` to validate.
+ */
 function localZone(): string {
   const { TZ } = process.env;
   if (TZ === '') return 'UTC';
   return TZ === undefined || /^[:/]/.test(TZ) ? Temporal.Now.timeZoneId() : TZ;
 }
 
-/** When daylight saving time ends, clocks show an hour twice, and when it begins they skip one. Both are refused. */
+/**
+ * Converts a wall-clock time in a zone to milliseconds since 1970. Refuses a time that occurs twice or not at all
+ * because daylight saving time ends or begins.
+ */
 function inZone(time: Temporal.PlainDateTime, zone: string, name: string): number {
   try {
     Temporal.Now.plainDateISO(zone);

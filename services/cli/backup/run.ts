@@ -1,4 +1,4 @@
-/** `synodctl backup list`, `verify` and `restore`. */
+/** The code of `synodctl backup list`, `verify` and `restore`, which `commands/backup.ts` declares. */
 import { isoTime, readCatalog, spansOf } from '../../../shared/backup/catalog.ts';
 import type { Catalog } from '../../../shared/backup/catalog.ts';
 import type { Work } from '../../../shared/backup/restore.ts';
@@ -55,7 +55,8 @@ export function listBackup(where: string, options: ReplayFlags, output: Output):
 export function verifyBackup(where: string, options: ReplayFlags, output: Output): Promise<number> {
   return withCatalog(where, options, output.io, async (catalog) => {
     const verdict = await verify(catalog, await workOf(options, output));
-    // A span with a fault is not listed as sound, yet its points before the fault can be restored.
+    // Say that nothing can be restored only if there are no faults either: a span with a fault is not listed as sound,
+    // yet the points before the fault can be restored.
     const isEmpty = verdict.sound.length === 0 && verdict.faults.length === 0;
     const faults = isEmpty ? ['nothing can be restored'] : verdict.faults;
     const sound = verdict.sound.map(({ base, to, ...rest }) => ({
@@ -111,7 +112,7 @@ export async function withCatalog<T>(
   use: (catalog: Catalog) => Promise<T>,
 ): Promise<T> {
   const target = await openTarget(where, { keyFile });
-  // Ctrl-C waits until the scratch folder is removed: it holds secrets.
+  // Make Ctrl-C wait until the temporary directory is removed, because it holds secrets.
   const undone = io.undoing?.();
   try {
     return await use(await readCatalog(target));

@@ -27,11 +27,10 @@ import { syntax, JSON_FLAG } from '../flags.ts';
 import { wholeNumber } from '../parse.ts';
 import type { Output } from '../output.ts';
 
-/** A little less than the life of an authority, which is made before them. */
+/** One day less than the validity of an authority, which is created before the certificates that it signs. */
 const DAYS_MAX = 3_649;
 const FILES = ['ca.crt', 'ca.key', 'tls.crt', 'tls.key'];
 
-/** Makes an authority and the certificates of all members that are listed, of an operator and of a client. Never writes over a file. */
 const init = command({
   name: 'init',
   summary: 'Create a certificate authority, and certificates for all members, an operator and a client.',
@@ -80,7 +79,7 @@ const init = command({
   },
 });
 
-/** Makes certificates by the authority in a directory. One that is there is renewed, and keeps its hosts unless others are given. */
+/** Renewing an existing certificate keeps its hosts, unless `--hosts` is given. */
 const issue = command({
   name: 'issue',
   summary: 'Create or renew certificates, signed by the authority in --dir.',
@@ -131,7 +130,7 @@ const issue = command({
   },
 });
 
-/** Revokes all certificates of these names, and the one in `--file`. That holds wherever `ca.crt` is copied afterwards. */
+/** A revocation takes effect only where the updated `ca.crt` is copied afterwards. */
 const revokeCommand = command({
   name: 'revoke',
   summary: 'Revoke all certificates of these names, or the one in --file, by listing them in the ca.crt of --dir.',
@@ -158,7 +157,7 @@ const revokeCommand = command({
     if (file !== undefined) lines.push(serialLine(serialOf(file, caFile)));
     await revoke(keys, lines);
     for (const line of lines) io.out(line);
-    // A name that is mistyped would revoke nothing.
+    // Warn about a name that has no certificate here: if it is mistyped, nothing has been revoked.
     for (const id of ids.filter((each) => !keys.found().some((holder) => holder.id === each)))
       io.err(
         showLine(
@@ -174,7 +173,10 @@ const revokeCommand = command({
   },
 });
 
-/** The holder that gets a new certificate for this id. Throws if its directory has the files of somebody else. */
+/**
+ * Returns the holder for which a certificate with this id is issued. Throws if the holder's directory contains the
+ * certificate of another id.
+ */
 function findHolder(keys: KeyDirectory, id: string, hosts: readonly string[] | undefined): Holder {
   const [found, usual] = [keys.found(), holderFor(id)];
   const own = found.find(({ name }) => name === usual.name) ?? found.find((each) => each.id === id);
@@ -218,7 +220,7 @@ function openKeys({ dir }: { readonly dir?: string }): KeyDirectory {
   return ClusterDirectory.openKeys(dir);
 }
 
-/** The members on the command line. */
+/** Returns a certificate holder for each member in `--acceptors`, `--proposers` and `--learners`. */
 function listedMembers(options: Partial<Record<'acceptors' | 'proposers' | 'learners', string>>): Holder[] {
   return ROLES.flatMap((role) => {
     const given = options[`${role}s`];
@@ -231,7 +233,7 @@ function listedMembers(options: Partial<Record<'acceptors' | 'proposers' | 'lear
   });
 }
 
-/** Prints a line for the certificate under each of these names. */
+/** Prints one row for the certificate of each of these holders. */
 function printIssued(keys: KeyDirectory, names: readonly string[], print: Output['print']): void {
   const all = names.map((name) => {
     const stem = join(keys.where(name), name === AUTHORITY ? 'ca' : 'tls');
@@ -241,7 +243,6 @@ function printIssued(keys: KeyDirectory, names: readonly string[], print: Output
   print(all, () => table(['certificate', 'id', 'valid until', 'hosts'], rows));
 }
 
-/** Shows the certificates of files. Exit code 1 if there is a warning about one. */
 const show = command({
   name: 'show',
   summary: 'Show and check certificates.',

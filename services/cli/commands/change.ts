@@ -1,4 +1,7 @@
-/** `synodctl acceptor replace|add|remove`, `quorum set` and `configuration history` (R17). */
+/**
+ * `synodctl acceptor replace|add|remove`, `quorum set` and `configuration history`. R17: the acceptors and the quorum
+ * system change only by agreeing on a new configuration.
+ */
 import { SynodError, messageOf } from '../../../shared/base/errors.ts';
 import type { Newcomer } from '../../../shared/reconfiguration/plan.ts';
 import type { Configuration } from '../../../shared/membership/configuration.ts';
@@ -38,7 +41,7 @@ import { createOutput } from '../output.ts';
 
 export type Verb = 'replace' | 'add' | 'remove' | 'quorum';
 
-/** Progress is printed no more often. Milliseconds. */
+/** The minimum time between two progress lines, in milliseconds. */
 const TELL_MS = 1_000;
 
 const CHANGE_FLAGS = syntax()
@@ -126,7 +129,10 @@ async function change(verb: Verb, args: readonly string[], options: ChangeFlags,
   return OK;
 }
 
-/** The step of a change of hosts. That change has been shown and confirmed, so only warnings and progress are printed. */
+/**
+ * Changes the acceptors as one step of `synodctl host` or `zone lost`. That command has already shown its plan and
+ * asked for confirmation, so this prints only warnings and progress.
+ */
 export async function changeAcceptors(
   wish: RequestedChange,
   { force }: { readonly force: boolean },
@@ -189,7 +195,7 @@ export const configurationCommands = group(
   [configurationHistory],
 );
 
-/** Throws UsageError. */
+/** Combines the command's arguments and the flags for further changes into one request. Throws UsageError. */
 export function wishOf(verb: Verb, args: readonly string[], options: ChangeFlags): RequestedChange {
   const listed = (kind: Exclude<Verb, 'quorum'>): string[] =>
     [...(kind === verb ? args : []), options[kind] ?? []].flat().flatMap((each) => each.split(','));
@@ -265,7 +271,7 @@ async function agree(
   });
 }
 
-/** Prints each stage once, and what is being copied whenever that changes. */
+/** Returns a progress callback that prints each stage once, and the state of the copying whenever it changes. */
 function teller(chosen: Configuration, { data }: ChangeFlags, context: Context): OnProgress {
   const { io, print, endpoints } = context;
   const { number } = chosen;
@@ -289,7 +295,7 @@ function teller(chosen: Configuration, { data }: ChangeFlags, context: Context):
   };
 }
 
-/** Leaves out a line that is the same as the last, or comes too soon after it. */
+/** Wraps `print` so that it drops a line that repeats the previous one, or follows it within `PROGRESS_MS`. */
 function seldom(print: (line: string) => void): (line: string) => void {
   let last = { line: '', at: -Infinity };
   return (line) => {

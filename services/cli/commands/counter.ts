@@ -52,7 +52,7 @@ const clear = clusterCommand({
   takes: syntax().argument('[prefix]').option('--all', 'remove all counters'),
   async run([prefix = ''], { all = false }, context) {
     if (all && prefix !== '') throw new UsageError('a prefix or --all, not both');
-    // An empty prefix may be a variable of the shell that is not set.
+    // Do not take an empty prefix to mean all counters: it may come from an unset shell variable.
     if (!all && prefix === '')
       throw new UsageError('a prefix is needed, and it is empty; to remove all counters: synodctl counter clear --all');
     let { value, more } = await execute({ clear: prefix }, context);

@@ -33,7 +33,10 @@ export const demoCommands = group(
   ),
 );
 
-/** Plays a demonstration. Throws a PartialError if the events contradict its text. `kill`: see Stage. */
+/**
+ * Plays a demonstration. Throws a PartialError if the recorded events contradict its text. `kill` ends the process of a
+ * proposer; only a caller that started the cluster can pass it.
+ */
 export async function demo(
   name: string,
   options: { readonly fast?: boolean; readonly svg?: string },
@@ -58,12 +61,13 @@ export async function demo(
       teller: ({ lanes }) => new TerminalTeller(io, { demo: name, json, fast, lanes, wait }),
       onAgain: (why) => io.err(`${why}; once more, with another log`),
       onClosed: (stage) => {
-        // A cluster that was started for the demonstration ends with it.
+        // With `kill`, the cluster was started for this demonstration and is about to be stopped, so remaining faults
+        // do not matter.
         if (kill === undefined && stage.unhealed.length > 0)
           io.err(
             `no answer from ${stage.unhealed.map(memberName).join(', ')}: faults there may last up to ${stage.faultMs / 60_000} minutes; end them with synodctl fault heal`,
           );
-        // Also if it failed: the picture then shows how far it came.
+        // Write the chart even if the demonstration failed, to show how far it got.
         if (svg !== undefined) writePicture(svg, found.caption ?? found.about.en, stage);
       },
     });

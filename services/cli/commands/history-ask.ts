@@ -17,7 +17,10 @@ export interface Told {
   readonly trouble: string | undefined;
 }
 
-/** Asks every proposer, page by page, for about `recordsMax` records that count. The result names those that do not answer. Throws if none does. */
+/**
+ * Asks every proposer, page by page, until it has returned about `recordsMax` records for which `counts` is true. The
+ * result also lists the proposers that did not answer. Throws if none answered.
+ */
 export async function askAll(
   context: Context,
   request: HistoryRequest,
@@ -31,7 +34,7 @@ export async function askAll(
   );
   const failed = told.find(({ error }) => error !== undefined);
   if (told.every(({ last }) => last === undefined) && failed !== undefined) throw failed.error;
-  // One process may answer at two addresses.
+  // The same process may be listed under two addresses; keep only its first answer.
   const processes = told.map(({ proposer, last }) =>
     last === undefined ? '' : `${proposer} ${String(last.header?.incarnation)}`,
   );
@@ -50,7 +53,7 @@ async function askOne(
   const records: ProposalRecord[] = [];
   try {
     for (let before = 0, counted = 0; ;) {
-      // Records that do not count make the next page longer, so that many of them take few calls.
+      // Grow the next page by the number of records that did not count, so that a long run of them needs few calls.
       const limit = Math.min(HISTORY_LIMIT_MAX, recordsMax - counted + (records.length - counted));
       const page = { ...request, before, limit };
       const last = await ask(context, 'proposer', address, ProposerServiceService.history, page, timeoutMs);
@@ -65,7 +68,7 @@ async function askOne(
   }
 }
 
-/** How many records a proposer keeps, and since when. */
+/** Describes how many records a proposer has and how long it has been up, or why it did not answer. */
 export function keptText({ proposer, last, trouble }: Told): string {
   if (last === undefined) return `without proposer ${proposer}: ${trouble ?? ''}`;
   const all = ['no proposal: none has', 'the one proposal that'][last.ended] ?? `all ${last.ended} proposals that`;

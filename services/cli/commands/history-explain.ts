@@ -1,4 +1,7 @@
-/** `synodctl history --id`: what happened to one proposal, asked of all proposers, learners and acceptors. */
+/**
+ * `synodctl history --id` explains what happened to one proposal, from the answers of all proposers, learners and
+ * acceptors.
+ */
 import { messageOf } from '../../../shared/base/errors.ts';
 import { clientHeader } from '../../../shared/client/client.ts';
 import { readEntry } from '../../../shared/client/entries.ts';
@@ -22,11 +25,11 @@ import { historyJson } from './history-rows.ts';
 import type { HistoryRow } from './history-rows.ts';
 import type { Sending } from '../../../shared/ops/history.ts';
 
-/** Limit for the slots that are searched at a learner, which has no index by id. */
+/** The maximum number of slots to scan at a learner, which has no index by proposal id. */
 const SEARCHED_MAX = 100_000;
 const PAGE = 1_000;
 
-/** Where a learner has the proposal. */
+/** A slot in which a learner has the proposal. */
 interface Found {
   readonly slot: number;
   readonly kind: Entry['kind'];
@@ -36,21 +39,21 @@ interface Found {
 
 interface AtLearner {
   readonly learner: number;
-  /** Every slot that holds it, in order. It takes effect in the first. */
+  /** All slots that hold the proposal, in order. Only the first takes effect. */
   readonly found: readonly Found[];
-  /** All slots below are applied there; null: it does not answer. */
+  /** The learner has applied all slots below this one. Null if it did not answer. */
   readonly applied: number | null;
-  /** The slots that were looked at. */
+  /** The range of slots that was scanned; `to` is exclusive. */
   readonly from: number;
   readonly to: number;
-  /** Slots below this one should have been looked at, and are not kept there any more; null: all were there. */
+  /** Set if the scan should have begun earlier, but the learner has trimmed the slots below this one. */
   readonly droppedBelow: number | null;
   readonly trouble: string | null;
 }
 
 interface AtAcceptor {
   readonly acceptor: number;
-  /** The highest slot that it voted in; null: none, or unknown. */
+  /** The highest slot in which the acceptor has voted; null if there is none, or it did not answer. */
   readonly highest: number | null;
   readonly promised: string | null;
   readonly watermark: number | null;
@@ -94,7 +97,10 @@ export async function explain(
   return OK;
 }
 
-/** Not finding it proves nothing: its slot may be dropped, not searched or not applied yet, and it may still be chosen. */
+/**
+ * The outcome of this error is unknown, because not finding a proposal proves nothing: its slot may be trimmed, not
+ * scanned or not applied yet, and it may still be chosen.
+ */
 function notFound(id: ProposalIdPrefix, told: readonly Told[], more: string): ClientError {
   const who = told.map(keptText).join('; ');
   const message = `nobody knows proposal ${idText(id)} any more: ${who}; ${more}`;
@@ -128,7 +134,7 @@ function sendingText(sending: Sending, protocol: HistoryRow['protocol']): string
   return `${timeText(sending.at, true)}  ${who}: ${how}, after ${ms.toFixed(1)} ms, ${times}${also}`;
 }
 
-/** The answer in one sentence. */
+/** Sums up the fate of the proposal in one sentence. */
 function verdict(row: HistoryRow | undefined, slot: number | null, learners: readonly AtLearner[]): string {
   const found = learners.flatMap((each) => each.found);
   const applied = found.some(({ effect }) => effect !== 'refused');
@@ -143,18 +149,17 @@ function verdict(row: HistoryRow | undefined, slot: number | null, learners: rea
     return `It is chosen in slot ${String(slot)}, where learners refused it: it had no effect in that slot.`;
   if (slot !== null) return `It is chosen in slot ${slot}; no learner that answers shows it.`;
   const unseen = 'no learner that answers shows it in the slots that were searched';
-  // Its client may have sent it again, to a proposer that does not answer or has no record of it.
+  // The known attempts failed, but the client may have retried at a proposer that did not answer or has no record of
+  // it.
   if (row?.best.outcome === 'none')
     return `These attempts had no effect. If its client sent it again, the outcome is not known: ${unseen}.`;
   return `Its outcome is not known: ${unseen}. It may have been chosen, or may be yet.`;
 }
 
-// ── learners ────────────────────────────────────────────────────────────────────────────────────────────────────────────
-
 function askLearners(log: string, id: ProposalIdPrefix, slot: number | null, context: Context): Promise<AtLearner[]> {
   return Promise.all(
     context.endpoints.of('learner').map(async (place): Promise<AtLearner> => {
-      // A proposal stands above the slot that opened its session.
+      // If the slot is not known, scan from the slot that opened the proposal's session: the proposal comes after it.
       const from = slot ?? id.session ?? 0;
       if (!place.listening) return notAnswering(place, from, 'nothing listens there');
       try {
@@ -170,7 +175,10 @@ function notAnswering({ id }: Place, from: number, trouble: string): AtLearner {
   return { learner: id, found: [], applied: null, from, to: from, droppedBelow: null, trouble };
 }
 
-/** Searches the log from a slot on, and one page beyond the first hit, because the proposal may have a second slot. */
+/**
+ * Scans the log from a slot on. Continues for one page after the first match, because a retry may have put the proposal
+ * into a second slot.
+ */
 async function searchLearner(
   place: Place,
   log: string,
@@ -182,7 +190,7 @@ async function searchLearner(
     const request = { header: clientHeader(), log, from: slot, to: undefined, limit, linearizable: false, all: true };
     return ask(context, 'learner', place.address, LearnerServiceService.read, request, context.timeoutMs);
   };
-  // A learner refuses to read from a slot that it has dropped, except from 0.
+  // Find the first slot that the learner still has. It refuses a read from any trimmed slot except 0.
   const { first } = await read(0, 1);
   const start = Math.max(from, first);
   const found: Found[] = [];
@@ -227,8 +235,6 @@ function learnerText(
     droppedBelow === null ? '' : `; the slots below ${droppedBelow} are dropped, and it may have been in one`;
   return `${who}: does not have it${where}${dropped}; has applied the slots below ${applied}`;
 }
-
-// ── acceptors ───────────────────────────────────────────────────────────────────────────────────────────────────────────
 
 async function askAcceptors(log: string, context: Context): Promise<AtAcceptor[]> {
   const members = await gather(context, { log, all: true, logsMax: 1 });

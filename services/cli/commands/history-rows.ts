@@ -1,4 +1,7 @@
-/** Joins the records of one proposal: those of the proposers that were asked, and those of the leader. */
+/**
+ * Joins the records of each proposal into one row. A proposal has a record at every proposer that a client sent it to,
+ * and at the leader to which it was forwarded.
+ */
 import { formatProposalId } from '../../../shared/client/proposal-id.ts';
 import { PROTOCOLS } from '../../../shared/wire/codec/client.ts';
 import type { Protocol } from '../../../shared/wire/codec/client.ts';
@@ -10,12 +13,12 @@ import type { Sending } from '../../../shared/ops/history.ts';
 import { showName, timeText } from '../../../shared/ops/text.ts';
 import type { Row, Tone } from '../sheet.ts';
 
-/** How it was proposed; a log's leader may have taken it all the same. */
+/** Returns the protocol that the client requested. The log's leader may have handled the proposal regardless. */
 export function protocolOf({ protocol }: Pick<ProposalRecord, 'protocol'>): Protocol {
   return PROTOCOLS[protocol] ?? 'multi';
 }
 
-/** Whether it is the opening of a session that succeeded. */
+/** Whether the record is that of a successful session opening. */
 export function isOpened({ kind, code }: ProposalRecord): boolean {
   return kind === EntryKind.ENTRY_KIND_OPEN_SESSION && code === 0;
 }
@@ -28,11 +31,11 @@ export interface HistoryRow {
   readonly log: string;
   readonly kind: 'proposal' | 'decree' | 'session' | 'unknown';
   readonly protocol: Protocol;
-  /** The most that is known from all sendings: chosen, if any proposer saw that. */
+  /** The most conclusive attempt: for example one that was chosen, if any proposer saw that. */
   readonly best: Sending;
-  /** The last answer to its client; null if that proposer does not answer, or has dropped the record. */
+  /** The last answer that the client received; null if that proposer did not answer, or has dropped the record. */
   readonly told: Sending | null;
-  /** All of them, the oldest first. */
+  /** All attempts, the oldest first. */
   readonly sendings: readonly Sending[];
 }
 
@@ -46,10 +49,13 @@ const KINDS: Readonly<Record<number, HistoryRow['kind']>> = {
   [EntryKind.ENTRY_KIND_DECREE]: 'decree',
   [EntryKind.ENTRY_KIND_OPEN_SESSION]: 'session',
 };
-/** The ends that say more come first. */
+/** The ways in which an attempt can end, the most conclusive first. */
 const ENDS: readonly ProposalEnd[] = ['chosen', 'known', 'timeout', 'refused'];
 
-/** One row a proposal, by the time at which it was last answered, the newest last; within a log by slot. */
+/**
+ * Returns one row for each proposal, ordered by the time of its last answer, the newest last. Rows of the same log are
+ * ordered by slot.
+ */
 export function historyRows(remembered: readonly Remembered[]): HistoryRow[] {
   const byId = new Map<string, { record: ProposalRecord; sendings: Sending[] }>();
   for (const { proposer, records } of remembered)
@@ -61,7 +67,10 @@ export function historyRows(remembered: readonly Remembered[]): HistoryRow[] {
   return bySlot([...byId.values()].map(({ record, sendings }) => rowOf(record, sendings)));
 }
 
-/** The clocks of machines differ, but slots have an order: within the places of one log, its rows with a slot are sorted by slot. */
+/**
+ * Sorts the rows by time. Because the proposers' clocks differ, it then reorders the rows of each log by slot, among
+ * the positions that they occupy.
+ */
 function bySlot(unsorted: readonly HistoryRow[]): HistoryRow[] {
   const rows = [...unsorted].sort((a, b) => lastOf(a) - lastOf(b));
   const places = new Map<string, number[]>();
@@ -80,14 +89,14 @@ function bySlot(unsorted: readonly HistoryRow[]): HistoryRow[] {
 }
 
 function rowOf(record: ProposalRecord, unsorted: readonly Sending[]): HistoryRow {
-  // A leader answers before the proposer that forwarded to it.
+  // If two times are equal, put the leader's record first: it answers before the proposer that forwarded to it.
   const sendings = [...unsorted].sort((a, b) => a.at - b.at || Number(b.forwardedBy) - Number(a.forwardedBy));
   const { session, sequence, log } = record;
   const client = Buffer.from(record.client).toString('hex');
   const asked = sendings.filter((each) => each.forwardedBy === null);
   const order = [...asked.reverse(), ...sendings];
   const ranked = ENDS.flatMap((end) => order.filter((each) => each.end === end));
-  // A sending without effect says nothing of the others.
+  // Prefer an attempt that may have had an effect: that one attempt had none says nothing about the others.
   const best = (ranked.find(({ outcome }) => outcome !== 'none') ?? ranked[0]) as Sending;
   return {
     id: formatProposalId({ client, session, sequence }),
@@ -107,7 +116,10 @@ function lastOf(row: HistoryRow): number {
   return row.sendings[row.sendings.length - 1]?.at ?? 0;
 }
 
-/** A row for scripts: what is known of the proposal from the sendings that proposers remember, what its client was told, and each sending. */
+/**
+ * Returns the JSON of a row: the fields of its most conclusive attempt, the answer that the client received, and all
+ * attempts.
+ */
 export function historyJson({ id, log, kind, protocol, best, told, sendings }: HistoryRow): object {
   return { id, log, kind, protocol, ...best, told: told?.end ?? null, sendings };
 }

@@ -1,4 +1,7 @@
-/** `synodctl history`: how proposals ended, by the records of the proposers; with `--id`, all that is known of one proposal. */
+/**
+ * `synodctl history` lists how recent proposals ended, from the proposers' records. With `--id`, it shows all that is
+ * known about one proposal.
+ */
 import { clientHeader } from '../../../shared/client/client.ts';
 import { formatProposalId, parseProposalId } from '../../../shared/client/proposal-id.ts';
 import type { ProposalIdPrefix } from '../../../shared/client/proposal-id.ts';
@@ -57,7 +60,7 @@ export const historyCommand = clusterCommand({
     const request = requestOf({ log, slot, id });
     const all = options.all ?? id !== undefined;
     const context = await withOwnIds(given, id === undefined ? ['proposer'] : ROLES);
-    // A proposal that was forwarded has two records.
+    // Fetch twice the limit, because a forwarded proposal has two records.
     const told = await askAll(
       context,
       request,
@@ -66,14 +69,18 @@ export const historyCommand = clusterCommand({
     );
     const rows = historyRows(told).filter((row) => id === undefined || row.client.startsWith(id.client));
     if (id !== undefined) return explain(id, oneOf(rows, id), log, told, context);
-    // Without a quorum, a client's first proposal fails while its session is opened, and leaves no other record.
+    // Show failed session openings even without `--all`: if there is no quorum, a client's first proposal fails at that
+    // step, and leaves no other record.
     const shown = rows.filter(({ kind, best }) => all || kind !== 'session' || best.code !== null);
     print(shown.slice(-limit), told, context, noneText(log, slot, rows.length > 0));
     return OK;
   },
 });
 
-/** `hasHidden`: there are records, but only of sessions that were opened. */
+/**
+ * Returns the message for an empty list. `hasHidden` is true if there are records, but only of successful session
+ * openings.
+ */
 function noneText(log: string | undefined, slot: number | undefined, hasHidden: boolean): string {
   const inSlot = slot === undefined ? '' : ` in slot ${slot}`;
   const which = log === undefined ? '' : ` for log ${showLine(JSON.stringify(log))}${inSlot}`;
@@ -105,14 +112,15 @@ function requestOf(wanted: {
     sessions: true,
     before: 0,
     limit: 0,
-    // The request takes whole bytes. An odd last digit is compared here.
+    // The request takes whole bytes, so an odd last hex digit is dropped. The command filters the answers by all
+    // digits.
     client: Buffer.from(digits.slice(0, digits.length - (digits.length % 2)), 'hex'),
     session: id?.session,
     sequence: id?.sequence,
   };
 }
 
-/** The proposal that the id names. Throws UsageError if its digits fit several. */
+/** Returns the proposal that an abbreviated id names. Throws UsageError if several match. */
 function oneOf(rows: readonly HistoryRow[], id: ProposalIdPrefix): HistoryRow | undefined {
   const others = rows.filter((row) => row.kind !== 'session');
   const exact = others.filter((row) => id.session !== undefined || row.kind === 'decree');
@@ -159,7 +167,7 @@ interface CountRow {
   readonly message: string | null;
 }
 
-/** Over all proposers; successes first, then the most frequent. */
+/** Adds up the counts of all proposers. Successes come first, then the most frequent failures. */
 function sumCounts(told: readonly Told[]): CountRow[] {
   const sums = new Map<string, CountRow>();
   for (const each of told.flatMap(({ last }) => last?.counts ?? [])) {

@@ -44,7 +44,10 @@ const ADDING_FLAGS = syntax(HOST_CHANGE_FLAGS)
   .requiredOption('--dir <dir>', DIR_HELP)
   .option('--no-wait', 'only write the directories of the new members; start the members, then run the command again');
 
-/** The hosts of a cluster. The directory may have more members than the cluster while a change is not finished. */
+/**
+ * The hosts of a cluster. While a change is unfinished, the cluster directory may list members that the cluster does
+ * not have.
+ */
 class Hosts {
   readonly cluster: Cluster;
   readonly layout: Layout;
@@ -67,7 +70,7 @@ class Hosts {
       ...recorded,
       ...this.layout.members.filter((member) => !recorded.some((each) => isSameMember(each, member))),
     ];
-    // The certificates of a removed id are revoked for good, so no id is used twice.
+    // Never reuse an id, because the certificates of a removed member stay revoked forever.
     const acceptors = seen.history.flatMap(({ members }) => members.map(({ acceptor }) => acceptor));
     this.#lastId = Math.max(...acceptors, ...[...this.#known, ...seen.members.removed].map(({ id }) => id));
   }
@@ -90,11 +93,15 @@ class Hosts {
     );
   }
 
-  /** The members of a host that is to be added. One that an earlier call has begun to add keeps those that it got then. */
+  /**
+   * Returns the members for a new host. If an earlier run has begun to add the host, returns the members that were
+   * assigned then.
+   */
   place(named: NamedHost): Member[] {
     const members = this.find(named.host);
     while (members.length === 0) {
-      // A host without a zone is taken to fail alone, so the cluster would promise more than it survives.
+      // A host without a zone is assumed to fail independently of all others, so the cluster would overstate what it
+      // survives.
       if (named.zone === undefined && this.layout.members.every(({ zone }) => zone !== undefined))
         throw new UsageError(`this cluster has zones, so name that of the new host: ZONE=${named.host}`);
       const placed = placeMembers(named, ++this.#lastId, this.layout.members);
@@ -152,7 +159,7 @@ const removeCommand = command({
   },
 });
 
-/** The new host gets the roles and the group of the old one, and its zone unless it names another. Without a new host, the old one has lost its disks. */
+/** The new host gets the roles and the group of the old one, and also its zone unless the argument names another. */
 const replaceCommand = command({
   name: 'replace',
   summary: 'Replace a machine with a new one.',
@@ -165,7 +172,8 @@ const replaceCommand = command({
     if (next === undefined) return renewHost(old.host, hosts, options);
     const begun = hosts.find(next.host);
     const isBegun = begun.length > 0;
-    // A crash may have come after the old host has left, and before the new one was recorded as a full member.
+    // An earlier run may have crashed after it removed the old host, and before it recorded the new one as a full
+    // member.
     const hasJoined = isBegun && begun.every((member) => member.isJoining === true && hosts.isInCluster(member));
     const remove = hasJoined ? hosts.find(old.host) : hosts.require(old.host);
     if (begun.some(({ isJoining }) => isJoining !== true))
@@ -184,7 +192,10 @@ const replaceCommand = command({
   },
 });
 
-/** A forgotten second argument must not read as advice to empty the disks of a healthy host. */
+/**
+ * Brings a host back with empty disks. Refuses if its acceptor still has its disk: a user who forgot the second
+ * argument must not be told to wipe a healthy host.
+ */
 async function renewHost(host: string, hosts: Hosts, options: HostOptions): Promise<number> {
   const renew = hosts.require(host);
   const seen = await hosts.cluster.acceptors.look();

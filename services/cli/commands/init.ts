@@ -1,4 +1,7 @@
-/** `synodctl init`: creates a cluster, or adopts one. Every step is skipped if it is done, so it can always be run again. */
+/**
+ * `synodctl init` creates a cluster, or adopts an existing one. It skips every step that is already done, so it can
+ * always be run again.
+ */
 import { fewLearnersText } from '../../../shared/ops/configuration/words.ts';
 import { recommendedLearners } from '../../../shared/paxos/quorum/losses.ts';
 import { ACCEPTORS_MIN } from '../../../shared/paxos/quorum/quorum.ts';
@@ -104,7 +107,7 @@ export const initCommand = command({
       );
     const site = await siteOf(options, io);
     const given = options.cluster ?? (options.secret === undefined ? undefined : io.env['SYNOD_CLUSTER']);
-    // Compose passes a variable that is not set as an empty text.
+    // Docker Compose passes an unset variable as an empty string.
     const record = chooseRecord(site, { name: options.name, cluster: given === '' ? undefined : given });
     await (site instanceof ClusterDirectory
       ? named.length > 0
@@ -154,7 +157,8 @@ function parseName(given: string): string {
 
 function learnerWarnings(site: Site): string[] {
   const { acceptors, learners, settings } = site;
-  // The acceptors of a running cluster need not be its first ones any more, so only `status` can judge it.
+  // The acceptors of a running cluster may have changed since it was created, so leave the warning to `synodctl
+  // status`.
   if (site.record?.isFinished === true) return [];
   if (learners === undefined || acceptors.size < ACCEPTORS_MIN) return [];
   const quorum = quorumSystem(settings['SYNOD_QUORUM'] ?? 'majority', [...acceptors.keys()]);
@@ -197,13 +201,16 @@ function scratchFolder(): string {
   try {
     return mkdtempSync(join(tmpdir(), 'synod-init-'));
   } catch (error) {
-    // A container whose root is read-only still has this.
+    // In a container with a read-only root file system, /dev/shm is still writable.
     if (existsSync('/dev/shm')) return mkdtempSync('/dev/shm/synod-init-');
     throw error;
   }
 }
 
-/** Connections read certificates from files, and a Secret is none. */
+/**
+ * Writes the operator's certificate to a temporary directory while `use` runs. Connections read certificates only from
+ * files, and these may come from a Kubernetes Secret.
+ */
 async function withFiles(files: Files | undefined, use: (tls: TlsFiles | undefined) => Promise<void>): Promise<void> {
   if (files === undefined) return use(undefined);
   const folder = scratchFolder();

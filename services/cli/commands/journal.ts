@@ -1,4 +1,6 @@
-/** `synodctl journal verify|dump DIR`: reads an acceptor's journal where it lies and changes nothing. */
+/**
+ * `synodctl journal verify|dump DIR` reads an acceptor's journal from its data directory, without changing anything.
+ */
 import { existsSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { SynodError } from '../../../shared/base/errors.ts';
@@ -64,17 +66,20 @@ export async function verify(folder: string, output: Output): Promise<number> {
   return eachJournal(disk, folder, output, (number) => verifyOne(disk, number, folder, output));
 }
 
-/** R17: a folder has a journal for each configuration that it still needs, and a standby has none. Resolves with the worst exit code. */
+/**
+ * Calls `run` for each journal in the directory, and resolves to the worst exit code. R17: an acceptor has one journal
+ * for each configuration that it still needs, and a spare has none.
+ */
 async function eachJournal(
   disk: Disk,
   folder: string,
   { io, print }: Output,
   run: (number: number) => Promise<number>,
 ): Promise<number> {
-  // What is wrong with this file is told beside the journal.
+  // Ignore a damaged file of configurations here; `damageBeside` reports it.
   const state = await readConfigurations(disk).catch(() => undefined);
   const all = await withoutReserved(disk, state, io);
-  // A crash during a change can leave a part of an old journal.
+  // Skip obsolete journals: a crash during a reconfiguration can leave one partly deleted.
   const found = all.filter((number) => state === undefined || !isObsolete(state, number));
   for (const number of all.filter((each) => !found.includes(each)))
     io.err(`the journal of configuration ${number} is no longer needed, and a start deletes it unread`);
@@ -108,7 +113,8 @@ async function eachJournal(
           `but the acceptor has no record of using that journal, and starts without it. Unless its file "configurations" was put back from a copy, keep the disk, and move only the files configuration-${number}.* away`,
         );
     } catch (error) {
-      // An acceptor that runs makes one journal and deletes another during a change.
+      // A running acceptor creates one journal and deletes another during a reconfiguration, so a missing journal is an
+      // error only if no other is left.
       if (--left <= 0 || !(error instanceof SynodError) || error.code !== 'NOT_FOUND') throw error;
       io.err(`the journal of configuration ${number} was deleted meanwhile, or has not begun`);
     }
@@ -116,13 +122,19 @@ async function eachJournal(
   return code;
 }
 
-/** Whether a start does not read this journal, and refuses nothing beside those that it reads. */
+/**
+ * Whether the acceptor would start in spite of this damaged journal: it would not read it, and the other files that it
+ * needs are intact.
+ */
 async function startsWithout(disk: Disk, state: ConfigurationState | undefined, number: number): Promise<boolean> {
   if (number === 1 || state === undefined || state.journals.some((each) => each.number === number)) return false;
   return (await damageBeside(disk, state.journals.at(-1)?.number ?? 1, undefined)) === undefined;
 }
 
-/** The journals in the folder, but for a damaged one that a change made ready and did not use. A start does not read that. */
+/**
+ * Lists the journals in the directory, except a damaged one that was prepared for a reconfiguration and never used. The
+ * acceptor does not read that one when it starts.
+ */
 async function withoutReserved(disk: Disk, state: ConfigurationState | undefined, io: Io): Promise<number[]> {
   const all = await journalsOn(disk);
   const last = all.at(-1);
@@ -136,7 +148,7 @@ async function withoutReserved(disk: Disk, state: ConfigurationState | undefined
 
 async function verifyOne(disk: Disk, configuration: number, folder: string, { io, print }: Output): Promise<number> {
   const read = withNamesInFolder(await verifyJournal(partOf(disk, configuration)), configuration);
-  // A journal that cannot be read says nothing of its owner; the disk identity beside it may.
+  // If the journal is too damaged to name its owner, take the owner from the disk's identity file.
   const report = read.identity === undefined ? { ...read, identity: await identityOnDisk(disk) } : read;
   if (report.verdict.kind === 'new') await refuseEmpty(disk, folder);
   const damage = report.verdict.kind === 'refused' ? undefined : await damageBeside(disk, configuration, read.identity);
@@ -156,7 +168,10 @@ function withNamesInFolder(report: JournalReport, configuration: number): Journa
   };
 }
 
-/** Why a start would refuse the files beside the journal. */
+/**
+ * Checks the files other than the journal. Returns the reason for which the acceptor would refuse to start, or
+ * undefined.
+ */
 async function damageBeside(
   disk: Disk,
   configuration: number,
@@ -171,7 +186,8 @@ async function damageBeside(
     await requireUnrefused(disk);
     const { start } = await readRoster(disk, configuration);
     const state = await readConfigurations(disk);
-    // Read again after the journal: an acceptor that runs may have stored its first roster meanwhile.
+    // Read the roster again after scanning the journal: a running acceptor may have written its first roster in the
+    // meantime.
     if (start === 0 && !isObsolete(state, configuration))
       await readRoster(disk, configuration, await tookPart(partOf(disk, configuration)));
     return hasChanged(diskIdentity) && state.history.length === 0 ? lostConfigurationsError().message : undefined;
@@ -289,7 +305,7 @@ function jsonItem(item: DumpItem): object {
   return { ...place, record: plain(decodeRecord(bytes)) };
 }
 
-/** A record without the bytes of its values, its ballots as text. */
+/** Converts a record for printing: values are replaced by their sizes, and ballots by their text. */
 function plain(record: AcceptorRecord): { kind: string } & Record<string, unknown> {
   const fields = Object.entries(record).map(([name, value]: [string, unknown]) => [name, plainField(value)]);
   return Object.fromEntries(fields) as { kind: string } & Record<string, unknown>;

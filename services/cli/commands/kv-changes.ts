@@ -1,4 +1,4 @@
-/** `synodctl kv changes` and `kv top`: who has written to a store lately, and what fills it. */
+/** `synodctl kv changes` and `kv top` show who has written to a store recently, and which keys take up its space. */
 import { withStore } from '../../../shared/client/store/client.ts';
 import type { StoreClient } from '../../../shared/client/store/client.ts';
 import { readPages, spanOf } from '../../../shared/client/store/keys.ts';
@@ -113,7 +113,10 @@ export const usageCommand = storeCommand({
   },
 });
 
-/** A key belongs to the prefix that ends with its next slash. Keys of Kubernetes begin with one, which therefore does not count. */
+/**
+ * Returns the key up to and including its first slash after `prefix`. A slash directly after the prefix is skipped,
+ * because all keys of Kubernetes begin with one.
+ */
 function groupOf(key: string, prefix: string): string {
   const slash = key.indexOf('/', prefix.length + 1);
   return slash < 0 ? prefix : key.slice(0, slash + 1);

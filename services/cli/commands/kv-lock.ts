@@ -1,4 +1,7 @@
-/** `synodctl kv lock`, `kv elect` and `kv lease`: what ends with the process that holds it, or soon after. */
+/**
+ * `synodctl kv lock`, `kv elect` and `kv lease`. Locks and leaderships are tied to a lease, so they end soon after
+ * their holder dies.
+ */
 import { hasReason, messageOf } from '../../../shared/base/errors.ts';
 import { ClientError } from '../../../shared/client/index.ts';
 import { ElectionService } from '../../../shared/wire/gen-store/etcd/election.ts';
@@ -102,19 +105,25 @@ export const electCommand = storeCommand({
   },
 });
 
-/** How long after `--timeout` the first key in line is asked for. Milliseconds. */
+/** After the wait for a lock has timed out, the time limit for looking up the key that blocks it, in milliseconds. */
 const STRAY_MS = 1_000;
 
 interface Wanted {
   readonly name: Uint8Array;
   readonly value: Uint8Array;
-  /** Said when it is lost, and at Ctrl-C, which may come before any store has answered. */
+  /**
+   * Names the lock or leadership in the messages for its loss and for Ctrl-C. Ctrl-C may come before any store has
+   * answered.
+   */
   readonly what: string;
-  /** Said if the time is over while somebody is ahead. */
+  /** The error message if the wait times out while another holder is ahead in the queue. */
   readonly why: string;
 }
 
-/** Waits for the lock, and does something with it. Ctrl-C waits until others may go on. */
+/**
+ * Waits for the lock, calls `run`, and releases the lock. Ctrl-C waits for the release, so that the next in line can
+ * take over at once.
+ */
 async function holding(
   { name, value, what, why }: Wanted,
   { ttl, timeout }: { readonly ttl: number; readonly timeout?: number },
@@ -130,7 +139,7 @@ async function holding(
   try {
     return await withStore(place, async (client) => {
       const acquired = await acquire(client, { name, value, ttl, taken }, limits).catch(async (error: unknown) => {
-        // Not exit code 0: what follows in a script counts on being alone.
+        // Do not exit with 0: the next command in a script would assume that it holds the lock.
         if (signal.aborted) throw new PartialError(`interrupted while it waited for ${what}`, EXIT.interrupted);
         throw (error === takenError ? await strayError(client, name, what) : undefined) ?? error;
       });
@@ -141,7 +150,10 @@ async function holding(
   }
 }
 
-/** Undefined if the first key in line has a lease, or cannot be read soon. */
+/**
+ * Returns an error if the lock is blocked by a key without a lease, which would never go away. Returns undefined if the
+ * first key in the queue has a lease, or cannot be read quickly.
+ */
 async function strayError(client: StoreClient, name: Uint8Array, what: string): Promise<ClientError | undefined> {
   const answer = await client
     .ask(KVService.range, firstOf(name), { effect: 'none', timeoutMs: STRAY_MS })
@@ -156,7 +168,7 @@ function lostText(what: string, { lost }: Pick<HeldLease, 'lost'>): string {
   return `${what} was lost (${messageOf(lost.reason)})`;
 }
 
-/** Resolves at Ctrl-C. Rejects if the lease ends before. */
+/** Resolves on Ctrl-C, and rejects if the lease is lost first. */
 function untilEnd(what: string, { lost }: HeldLease, { signal }: Io): Promise<number> {
   return new Promise((resolve, reject) => {
     const end = (): void => {
@@ -179,7 +191,7 @@ const grant = storeCommand({
     const TTL = BigInt(ttl);
     const lease = await changeStore(context, (client) => client.call(LeaseService.leaseGrant, { TTL, ID }));
     const granted = leaseText(lease.ID);
-    // Alone, for scripts that use it.
+    // Print only the id, so that a script can use the output as an argument.
     context.print({ lease: granted, ttl: Number(lease.TTL) }, () => granted);
     return OK;
   },

@@ -1,4 +1,4 @@
-/** `synodctl kv undo`: shows how keys differ from what they were, and brings them back by ordinary writes. */
+/** `synodctl kv undo` shows how keys differ from an earlier state, and restores that state with ordinary writes. */
 import type { Point } from '../../../shared/backup/route.ts';
 import { messageOf } from '../../../shared/base/errors.ts';
 import { withStore } from '../../../shared/client/store/client.ts';
@@ -66,7 +66,7 @@ type Source =
 type Counts = Record<Step['type'], number>;
 
 interface Plan extends Counts {
-  /** Of the store, when it was compared. */
+  /** The revision of the store at which the keys were compared. */
   readonly revision: number;
 }
 
@@ -98,7 +98,7 @@ export const undoCommand = storeCommand({
         (await client.call(KVService.range, look, { repeatable: true })).header ?? ResponseHeader.create();
       const at = (revision: bigint): AsyncIterable<KeyValue> => keysAt(client, span, revision, io.signal);
       const show = async (past: Keys, reverted?: bigint): Promise<Plan> => {
-        // Only now: a backup may have taken minutes to replay.
+        // Read the current revision only now, because replaying a backup may have taken minutes.
         const { revision } = await header();
         const after = reverted ?? revision;
         const rewritten = await listWrittenKeys(client, span, { after, until: revision }, io.signal);
@@ -112,7 +112,7 @@ export const undoCommand = storeCommand({
           return show(
             at(BigInt('revision' in point ? point.revision : await findRevisionAt(client, point.time, io.signal))),
           );
-        // It uses LMDB, which takes a while to load.
+        // Imported on demand, because LMDB is slow to load.
         const { withKeysOfBackup } = await import('../undo/from-backup.ts');
         return withKeysOfBackup({ where, point, span, storeId: (await header()).clusterId }, options, context, show);
       };
@@ -147,12 +147,12 @@ function spanIn({ prefix, revision, ...flags }: UndoFlags): Span {
   const all = flags.all ?? (revision !== undefined && prefix === undefined);
   if (all && prefix !== undefined) throw new UsageError('--prefix or --all, not both');
   const key = readKey(prefix ?? '');
-  // An empty prefix may be a variable of the shell that is not set.
+  // Do not take an empty prefix to mean all keys: it may come from an unset shell variable.
   if (!all && key.length === 0) throw new UsageError('give a --prefix that is not empty, or --all for all keys');
   return spanOf(key, true);
 }
 
-/** What is shown goes into the spool. */
+/** Prints and counts the planned steps, and saves them in the spool, so that only what was shown is written later. */
 async function showSteps(batches: AsyncIterable<Step[]>, spool: Spool, { io, print }: StoreContext): Promise<Counts> {
   const counts: Counts = { create: 0, change: 0, delete: 0, skip: 0, keep: 0 };
   for await (const steps of batches) {
@@ -219,7 +219,8 @@ async function writeAll(
     throw new PartialError(message, EXIT.unknown, { ...tally, revision });
   });
   const { written, left } = tally;
-  // After --revision there may be no prefix, and --to with --all would also revert what others have written since.
+  // Do not suggest `--to` after `--revision`: there may be no prefix, and `--to` with `--all` would also revert what
+  // others have written since.
   const back = written === 0 || isOneRevision ? '' : `; --to ${revision} takes that back`;
   print(
     { stage: 'done', ...tally, revision },

@@ -1,4 +1,7 @@
-/** `synodctl kv get`, `put`, `del`, `txn`, `watch`, `compact` and `alarm`: the keys of a store, for people without etcdctl. */
+/**
+ * `synodctl kv`: reads and writes the keys of a store, for people without etcdctl. Further subcommands are in
+ * `kv-*.ts`.
+ */
 import { hasReason } from '../../../shared/base/errors.ts';
 import { ClientError } from '../../../shared/client/index.ts';
 import { Event_EventType as Type } from '../../../shared/wire/gen-store/etcd/kv.ts';
@@ -124,7 +127,7 @@ const del = storeCommand({
     const { prefix: isPrefix = false, all = false } = options;
     if (all && given !== '') throw new UsageError('a KEY or --all, not both');
     const key = readKey(given);
-    // An empty prefix may be a variable of the shell that is not set, also after `base64:`.
+    // Do not take an empty prefix to mean all keys: it may come from an unset shell variable, also after `base64:`.
     if (!all && key.length === 0)
       throw new UsageError('a KEY is needed, and it is empty; to delete all keys: synodctl kv del --all');
     const request = DeleteRangeRequest.fromPartial(spanOf(key, all || isPrefix));
@@ -153,7 +156,7 @@ const alarms = storeCommand({
         ).alarms;
       const present = await ask(AlarmRequest_AlarmAction.GET, { memberID: 0n, alarm: AlarmType.NONE }).catch(
         (error: unknown) => {
-          // The same method also changes alarms, but this call only reads.
+          // This call only reads, so its failure had no effect, although the same method can also change alarms.
           throw error instanceof ClientError ? error.withOutcome('none') : error;
         },
       );
@@ -195,7 +198,8 @@ const compact = storeCommand({
       try {
         await changeBy(io, client, () => client.call(KVService.compact, { revision: BigInt(first), physical: false }));
       } catch (error) {
-        // No more than those are left, as after the last run on an idle store.
+        // With `--keep`, it is no error that the store is already compacted that far, as after an earlier run on an
+        // idle store.
         if (hasReason(error, 'compacted') && fixed === undefined) return undefined;
         throw error;
       }

@@ -1,4 +1,4 @@
-/** Logs as a table. */
+/** The table of logs in `synodctl status` and `synodctl logs`, and the sentences around it. */
 import type { Member } from '../../../shared/ops/gather.ts';
 import type { LogRow } from '../../../shared/ops/log-rows.ts';
 import { countText, showName } from '../../../shared/ops/text.ts';
@@ -21,7 +21,10 @@ export function stoppedUnseen(rows: readonly LogRow[], members: readonly Member[
   return `STOPPED: ${showName(first)}${more}, not shown here; see --all, --limit or --log`;
 }
 
-/** `isCertain`: acceptors of a working cluster have answered. In an outage, "no logs" would read as "all is lost". */
+/**
+ * Returns the message for an empty list of logs. `isCertain` is true if the acceptors of a working cluster have
+ * answered. During an outage, a plain "no logs" would suggest that all data is lost.
+ */
 export function noLogsText(isCertain: boolean, wanted?: string): string {
   if (wanted === undefined)
     return isCertain
@@ -33,7 +36,10 @@ export function noLogsText(isCertain: boolean, wanted?: string): string {
     : `The members that answer know no log ${log}; others may.`;
 }
 
-/** `3 logs: 2 with a leader, none stopped`. `isCut`: there are, or may be, more logs than these, and nothing is said of those. `hasLearner`: one has answered. */
+/**
+ * Returns a line such as `3 logs: 2 with a leader, none stopped`. `isCut` is true if there may be more logs than
+ * `rows`, and `hasLearner` if at least one learner has answered.
+ */
 export function logsSummary(rows: readonly LogRow[], isCut = false, hasLearner = true): string {
   const all = `${countText(rows.length, 'log')}${isCut ? ' shown' : ''}`;
   const stopped = rows.filter(({ isStopped }) => isStopped);
@@ -47,7 +53,9 @@ export function logsSummary(rows: readonly LogRow[], isCut = false, hasLearner =
   return `STOPPED: ${stopped.length} of ${all} (${showName(first.log)}${more}); the notes say why`;
 }
 
-/** A log without a leader gets one with its next proposal. */
+/**
+ * What the leader column shows if no leader is named. "none now" is harmless: the next proposal to the log elects one.
+ */
 const LEADER_TEXTS: Readonly<Record<LogRow['state'], string>> = {
   led: 'unknown',
   'fast-open': 'fast-open',
@@ -59,7 +67,10 @@ export function leaderText({ state, leader }: Pick<LogRow, 'state' | 'leader'>):
   return state === 'led' && leader !== null ? `proposer ${leader}` : LEADER_TEXTS[state];
 }
 
-/** `applied` is that of the slowest learner. What is usually the same at all of them, or 0, is a note when it is not. */
+/**
+ * Formats one row. The column `applied` shows the slowest learner. Notes appear only if the learners differ, or if
+ * proposals are in flight or queued.
+ */
 function shownLog(row: LogRow): Row {
   const applied = Object.values(row.applied);
   const each = Object.entries(row.applied).map(([id, slot]) => `${slot} at learner ${id}`);

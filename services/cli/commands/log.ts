@@ -1,4 +1,4 @@
-/** `synodctl log` and `synodctl subscribe`: what was chosen, slot by slot. */
+/** `synodctl log` and `synodctl subscribe` print the chosen values of a log, slot by slot. */
 import { RESERVED_LOG_PREFIX } from '../../../shared/base/limits.ts';
 import { formatBallot } from '../../../shared/paxos/ballot.ts';
 import { ClientError } from '../../../shared/client/index.ts';
@@ -40,8 +40,9 @@ export const logCommand = clusterCommand({
     let from = options.from ?? 0;
     let left = tail ?? options.limit ?? LIMIT;
     const isLocal = options.local === true;
-    // The first page finds out where the end is. Another learner, which may be behind, has to come that far before it gives the rest.
-    // A local read goes on to an empty page instead: a stopped log seems to end where it stopped, and only a read from there says so.
+    // The first page determines the end of the log. Later pages ask for slots up to that end, so that a learner that is
+    // behind must catch up before it answers. A local read continues until a page is empty instead: a stopped log seems
+    // to end where it stopped, and only a read from that slot reports the error.
     let end: number | undefined;
     return withClient(context, ['learner'], async (client) => {
       const read: Read = (range) =>
@@ -73,10 +74,14 @@ export const logCommand = clusterCommand({
 
 type Read = (range: ReadOptions) => Promise<Page>;
 
-/** Where the last `count` entries are. Not every slot has an entry that is shown, so this looks further and further back. */
+/**
+ * Finds the range of slots that holds the last `count` entries. Some slots are not shown, such as no-ops, so this reads
+ * backwards in spans that double.
+ */
 async function lastOf(count: number, read: Read, isLocal: boolean): Promise<{ from: number; end: number }> {
   const any = await read({ limit: 1, all: true });
-  // If the log is stopped at that learner, this goes to another one. If it is stopped at all, the last read says so.
+  // Read again from the end: if the log is stopped at the first learner, the client moves on to another. If it is
+  // stopped at all of them, the caller's last read reports that.
   const { first, applied: end } = isLocal
     ? await read({ from: any.applied, limit: 1, all: true }).catch(() => any)
     : any;
@@ -123,7 +128,10 @@ export const subscribeCommand = clusterCommand({
   },
 });
 
-/** The first slot that is not applied. The read is linearizable, so every proposal that was answered before it has a lower slot. */
+/**
+ * Returns the first slot that is not applied yet. The read is linearizable, so every proposal that was acknowledged
+ * before it has a lower slot.
+ */
 async function nextSlot(client: SynodClient, log: string, signal: AbortSignal): Promise<number> {
   try {
     return (await client.read(log, { limit: 1, all: true, signal })).applied;
@@ -133,9 +141,12 @@ async function nextSlot(client: SynodClient, log: string, signal: AbortSignal): 
   }
 }
 
-/** A subscription to a log that nobody has written to waits for its first value, which may be a slip of the pen. */
+/**
+ * Prints a notice if the log is empty. The subscription would wait silently for the first value, although the name may
+ * be mistyped.
+ */
 async function sayIfNew(client: SynodClient, log: string, { io }: Context): Promise<void> {
-  // Any trouble is for the subscription to tell.
+  // Ignore errors here; the subscription reports them.
   const { end } = await client.end(log).catch(() => ({ end: undefined }));
   if (end === 0) io.err(`there is no log ${JSON.stringify(log)} yet: waiting for its first value`);
 }

@@ -11,7 +11,7 @@ import { OK } from '../context.ts';
 import { clusterCommand, group } from '../declare.ts';
 import { syntax } from '../flags.ts';
 
-/** This many hex digits of a hash tell modules apart. */
+/** The number of hex digits of a module's hash that the table shows. */
 const HASH_DIGITS = 12;
 
 interface Row extends MachineStatus {
@@ -40,7 +40,7 @@ const list = clusterCommand({
     const errors = answers.flatMap((each) => (each.status === 'rejected' ? [each.reason as Error] : []));
     if (errors[0] !== undefined && errors.length === answers.length) throw errors[0];
     const statuses = answers.flatMap((each) => (each.status === 'fulfilled' ? (each.value ?? []) : []));
-    // One learner may answer at two addresses.
+    // The same learner may be listed under two addresses; keep one answer for each id.
     const rows = [...new Map(statuses.map((status) => [status.header?.id ?? 0, status]))]
       .flatMap(([learner, { machines, moduleHash }]) =>
         machines.map((machine): Row => ({

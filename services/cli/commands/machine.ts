@@ -1,4 +1,4 @@
-/** `synodctl execute` and `synodctl ask`: commands and questions to state machines on the learners. */
+/** `synodctl execute` and `synodctl ask` send commands and queries to the state machines on the learners. */
 import type { Executed, SynodClient } from '../../../shared/client/index.ts';
 import { decodeJson, encodeJson } from '../../../shared/machine/json.ts';
 import { OK, withClient } from '../context.ts';
@@ -34,7 +34,7 @@ export const askCommand = clusterCommand({
   },
 });
 
-/** Has a command applied, and returns its result. */
+/** Executes a command on a state machine, and returns its slot and result. */
 export function executeBytes(machine: string, command: Uint8Array, context: Context): Promise<Executed> {
   return withClient(context, ['learner'], (client) =>
     changeBy(context.io, client, () => client.execute(machine, command)),
@@ -42,10 +42,12 @@ export function executeBytes(machine: string, command: Uint8Array, context: Cont
 }
 
 /**
- * Has a command applied that names the present state, so that it undoes nothing if it arrives late (`shared/machine/seen.ts`). Only the sender
- * can name it: a paused learner does not know how long a call has waited. Returns the result.
+ * Executes a command only if the state machine has not changed meanwhile, and returns the result. The command carries
+ * the machine's current number of changes (see `shared/machine/seen.ts`), so a delayed copy cannot undo a later change.
+ * The sender has to add that number, because a learner that was paused cannot tell how long a call has waited.
  *
- * `prepare` makes the command. It runs after the state is named, so the command is refused if what it read or showed has changed since.
+ * `prepare` builds the command. It runs after the number is read, so the command is refused if anything that `prepare`
+ * read or showed has changed since.
  */
 export async function executeAsSeen(
   client: SynodClient,

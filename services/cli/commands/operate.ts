@@ -1,4 +1,4 @@
-/** `synodctl leader move` and `synodctl learner forget`: what an operator has a cluster do. */
+/** `synodctl leader move` and `synodctl learner forget`. */
 import { clientHeader } from '../../../shared/client/client.ts';
 import { ClientError } from '../../../shared/client/index.ts';
 import { NoAnswer } from '../../../shared/host/discovery/directory.ts';
@@ -46,7 +46,10 @@ function parseProposer(given: string): number {
   return given === 'any' ? 0 : parseNumber(given.replace(/^proposer-/, ''), 'PROPOSER', 1, 65_535);
 }
 
-/** False also if the endpoints name none, or DNS does not answer. */
+/**
+ * Whether no learner answers. Returns false if that cannot be told, because the endpoints name no learner or DNS does
+ * not answer.
+ */
 async function areLearnersUnreachable(context: Context): Promise<boolean> {
   if (context.endpoints.notFound.get('learner')?.cause instanceof NoAnswer) return false;
   const request = { header: clientHeader() };

@@ -1,4 +1,7 @@
-/** Many values, one a line: proposed as they are read, printed as they are chosen, and summed up once where not all of them were. */
+/**
+ * Proposes many values over one stream, and prints each as it is chosen. If some are not chosen, a single error sums up
+ * which.
+ */
 import { SynodError, messageOf } from '../../../shared/base/errors.ts';
 import { ClientError } from '../../../shared/client/index.ts';
 import type { ProposeStream } from '../../../shared/client/index.ts';
@@ -16,7 +19,10 @@ export const NO_VALUES = 'no input: give at least one VALUE, or one per line in 
 
 const INTERRUPTION = new ClientError('CANCELLED', 'interrupted', 'none');
 
-/** The bytes of a value. Throws UsageError, with the place in front, for what no value can be. */
+/**
+ * Parses and checks a value. If it is invalid, the error message begins with `place`, such as "line 3 of standard
+ * input: ".
+ */
 export function readValue(given: Given, base64: boolean, place: string): Uint8Array {
   try {
     return readPayload(parseValue(given, base64));
@@ -28,9 +34,9 @@ export function readValue(given: Given, base64: boolean, place: string): Uint8Ar
 }
 
 /**
- * Proposes values as they are read. The stream begins with the first one: without a value, nothing happens. Stops at the first value that
- * is refused or at `signal` (Ctrl-C), waits for the answers to all values that were sent before, and throws a PartialError that says where
- * to continue.
+ * Proposes values as they are read. The stream is opened with the first value, so empty input sends nothing. At the
+ * first refused value or on Ctrl-C, it stops, waits for the answers to the values already sent, and throws a
+ * PartialError that says where to resume.
  */
 export async function proposeMany(
   open: () => ProposeStream,
@@ -60,7 +66,7 @@ export async function proposeMany(
     });
   });
   try {
-    // Standard input may never end, so an interruption does not wait for its next line.
+    // On Ctrl-C, do not wait for the next line of standard input, which may never come.
     await Promise.race([sendAll(), interrupted]);
   } catch (error) {
     stopped = error instanceof Error ? error : new Error(messageOf(error));
@@ -70,18 +76,18 @@ export async function proposeMany(
     if (stopped === undefined) throw new UsageError(NO_VALUES);
     throw new PartialError(`${stopped.message}; nothing was sent`, EXIT.refused);
   }
-  // What was refused is known by its answer, line by line.
+  // Ignore a ClientError here: the printer has already received each refusal with the answer for its value.
   await stream.finish().catch((error: unknown) => {
     if (!(error instanceof ClientError)) throw error;
   });
-  // A stream that ends while it is idle refuses no line: only the next write tells.
+  // If the stream failed while it was idle, no value was refused, and only the next write has reported the error.
   if (stopped instanceof ClientError) printer.error ??= stopped;
   const failure = failureOf(printer, stopped);
   if (failure !== undefined) throw failure;
   return OK;
 }
 
-/** One error for all that was not chosen; undefined where everything was. */
+/** Returns one error that covers all values that were not chosen, or undefined if all were chosen. */
 function failureOf(printer: Printer, stopped: Error | undefined): Error | undefined {
   const { chosen, unknown, error, count } = printer;
   if (error === undefined) {
@@ -89,10 +95,10 @@ function failureOf(printer: Printer, stopped: Error | undefined): Error | undefi
     const before = `${chosen} of the ${count} values before it were chosen, and nothing from there on was sent`;
     return new PartialError(`${stopped.message}; ${before}`, EXIT.refused);
   }
-  // Nothing happened: there is nothing to go on from.
+  // No value can have been chosen, so return the plain error: there is no point to resume from.
   if (chosen === 0 && unknown.length === 0)
     return error === INTERRUPTION ? new PartialError(`interrupted; nothing was chosen`, EXIT.interrupted) : error;
-  // What was refused at the end, and what was never sent, are one to whoever goes on.
+  // A run of refused values at the end counts as never sent, so the user resumes at its first value.
   const last = printer.refused.at(-1);
   const next = last?.[1] === count ? last[0] : count + 1;
   const refused = printer.refused.filter(([from]) => from < next);

@@ -1,4 +1,4 @@
-/** What `synodctl propose` prints: each value where it was chosen, and what happens to it on its way. */
+/** The output of `synodctl propose`: the slot of each chosen value, and with `--progress` the steps before that. */
 import { ClientError } from '../../../shared/client/index.ts';
 import { formatProposalId } from '../../../shared/client/proposal-id.ts';
 import type {
@@ -14,22 +14,22 @@ import { showName, countText } from '../../../shared/ops/text.ts';
 import { jsonValue, showValue } from '../../../shared/ops/values.ts';
 import type { Output } from '../output.ts';
 
-/** Numbers of values, from the first to the last. */
+/** An inclusive range of values, which are numbered from 1 in the order of the input. */
 type Range = [number, number];
 export type Ranges = readonly Readonly<Range>[];
 
 /** Prints answers in the order in which the values were given, as soon as they are known. */
 export class Printer {
-  /** Why the first value that was not chosen was not. */
+  /** The error of the first value that was not chosen. */
   error: ClientError | undefined;
-  /** Values of which nobody knows whether they were chosen, and those that were not. */
+  /** The values whose outcome is unknown, and those that were certainly not chosen. */
   readonly unknown: Range[] = [];
   readonly refused: Range[] = [];
-  /** No value of `unknown` is in a slot below this one. */
+  /** If a value in `unknown` was chosen, its slot is at least this one. */
   unknownFrom = Infinity;
   readonly #output: Output;
   readonly log: string;
-  /** What the values are to whoever gave them: lines or values. */
+  /** The word for a value in messages: "line" or "value". */
   readonly unit: string;
   readonly #base64: boolean;
   readonly #isQuiet: boolean;
@@ -49,7 +49,7 @@ export class Printer {
     this.#isQuiet = isQuiet;
   }
 
-  /** Values given so far. */
+  /** The number of values sent so far. */
   get count(): number {
     return this.#sent;
   }
@@ -63,12 +63,12 @@ export class Printer {
     return this.#nextSlot;
   }
 
-  /** The answers come from this stream. */
+  /** Remembers the stream, which knows the id of each proposal, and returns it. */
   of(stream: ProposeStream): ProposeStream {
     return (this.#stream = stream);
   }
 
-  /** What is to be called with the progress of proposals, where it is wanted. */
+  /** Returns the callback that prints the progress of proposals, if progress is wanted. */
   telling(wanted: boolean): { onProgress: ((sequence: number, progress: Progress) => void) | undefined } {
     const began = performance.now();
     if (!wanted) return { onProgress: undefined };
@@ -80,7 +80,7 @@ export class Printer {
   }
 
   #told(sequence: number, progress: Progress, ms: number): void {
-    // The line of the proposal itself says it.
+    // The result line of the proposal already says that it was chosen.
     if (progress.kind === 'chosen') return;
 
     const ballot = 'ballot' in progress ? formatBallot(progress.ballot) : null;
@@ -92,7 +92,10 @@ export class Printer {
     );
   }
 
-  /** `from`: `nextSlot` before the value was sent. If the value is chosen, its slot is not below that. */
+  /**
+   * Records that a value was sent. `from` is the `nextSlot` from before it was sent, which is a lower bound for its
+   * slot.
+   */
   sent(value: Uint8Array, from: number): void {
     this.#values.set(++this.#sent, { value, from });
   }
@@ -133,7 +136,7 @@ export class Printer {
   }
 
   proposed(where: Proposed, value: Uint8Array, note = ''): void {
-    // The exit code does not tell that a decree has another's value.
+    // Even with `--quiet`, print a decree that another value has won, because the exit code does not show that.
     if (this.#isQuiet && note === '') return;
 
     const ballot = where.ballot === undefined ? undefined : formatBallot(where.ballot);
@@ -168,7 +171,7 @@ export class Printer {
   }
 }
 
-/** The way of a proposal that was sent FAST, for people. */
+/** For a Fast Paxos proposal, describes which path it took and in how many rounds. */
 function wayOf({ path, rounds }: Proposed): string {
   if (path === undefined) return '';
   return `  ${path}${rounds === undefined ? '' : `, ${countText(rounds, 'round')}`}`;
@@ -187,7 +190,7 @@ function progressText(progress: Exclude<Progress, { kind: 'chosen' }>, ballot: s
   }
 }
 
-/** Milliseconds with one digit behind the point. */
+/** Rounds to one decimal place. */
 function round(ms: number): number {
   return Math.round(ms * 10) / 10;
 }

@@ -1,4 +1,4 @@
-/** `synodctl propose`: has values chosen and prints where. */
+/** `synodctl propose` proposes values, and prints the slots in which they were chosen. */
 import type { ProposeStream, SynodClient } from '../../../shared/client/index.ts';
 import { OK, withClient } from '../context.ts';
 import type { Context } from '../context.ts';
@@ -53,7 +53,7 @@ export const proposeCommand = clusterCommand({
     const isDecree = protocol === 'basic' || options.decree === true;
     const given = await source(values, options.file, context);
     const { signal } = context.io;
-    // The file may be a pipe.
+    // The file may be a pipe whose writer was ended by Ctrl-C, so let that signal arrive before the values are used.
     if (options.file !== undefined) await signalsHeard();
     context.io.changing?.();
     const isLoad = values.length === 0;
@@ -72,7 +72,7 @@ export const proposeCommand = clusterCommand({
       if (protocol !== 'multi') throw new UsageError(ONE_VALUE);
       return withClient(context, ['proposer'], (client) => proposeMany(opener(client), given, base64, printer, signal));
     }
-    // Nothing is proposed before all of them are known to be values.
+    // Validate all values before proposing any.
     const checked = given.map((each, at) =>
       readValue(each, base64, given.length === 1 ? '' : placeOf(options.file, at + 1)),
     );
@@ -99,10 +99,13 @@ function parseProtocol(given: string): 'multi' | 'basic' | 'fast' {
 }
 
 const ONE_VALUE = 'with --protocol basic or fast one value is proposed at a time: give exactly one VALUE';
-/** How long a load waits for an answer where --timeout does not say: a cluster that restarts is back by then. Milliseconds. */
+/**
+ * The default time limit for each answer when values come from a file or standard input, in milliseconds. It is long
+ * enough for a cluster to restart.
+ */
 const LOAD_MS = 60_000;
 
-/** The values of the command line, of the file or of standard input, in this order. */
+/** Returns the values from the file, from the arguments, or else from standard input. */
 async function source(
   values: readonly string[],
   file: string | undefined,

@@ -1,4 +1,4 @@
-/** `synodctl log trim`, `log keep` and `log end`: how much of a log the learners keep. */
+/** `synodctl log trim`, `keep`, `end` and `kept` set and show how much of a log the learners keep. */
 import { ClientError } from '../../../shared/client/index.ts';
 import type { SynodClient } from '../../../shared/client/index.ts';
 import { sizeText } from '../../../shared/process/config/units.ts';
@@ -21,7 +21,10 @@ import { syntax } from '../flags.ts';
 import { wholeNumber, size, orNone, applyLimit } from '../parse.ts';
 
 const MACHINE = 'retention';
-/** How long a learner may take to report on a log: one that is unreachable must not hold up the command. Milliseconds. */
+/**
+ * The time limit for a learner's report on a log, in milliseconds. It is short, so that an unreachable learner does not
+ * hold up the command.
+ */
 const BRIEF_MS = 2_000;
 
 const trim = clusterCommand({
@@ -137,7 +140,7 @@ async function describeSlots(log: string, context: Context): Promise<string> {
   return `Log ${showName(log)} holds ${countText(end - first, 'slot')}, from slot ${first} on.`;
 }
 
-/** Returns what is kept of the log afterwards. */
+/** Executes a retention command and prints the result. Returns the log's new limits. */
 async function change(
   log: string,
   prepare: (client: SynodClient) => Promise<RetentionCommand>,
@@ -155,7 +158,10 @@ async function change(
   return result;
 }
 
-/** Limits are chosen in a log of their own, so they are acknowledged also where a stopped log keeps them from taking effect. */
+/**
+ * Warns if a learner has stopped a log that the limits depend on. Limits are stored in a log of their own, so the
+ * command succeeds even if they cannot take effect yet.
+ */
 async function warnOfStops(log: string, { below, slots, bytes, ended }: Retention, context: Context): Promise<void> {
   if (ended !== true && below === 0 && slots === undefined && bytes === undefined) return;
   // Ending works even if the log itself is stopped.
@@ -170,7 +176,7 @@ async function warnOfStops(log: string, { below, slots, bytes, ended }: Retentio
   await Promise.all(needed.map(warn));
 }
 
-/** What each learner that has the log reports of it, with the learner's id. */
+/** Returns the status of the log at each learner that has it, with the learner's id. */
 async function askAboutLog(log: string, context: Context): Promise<(LearnerLog & { readonly id: number })[]> {
   const brief = { ...context, timeoutMs: Math.min(context.timeoutMs, BRIEF_MS) };
   const members = await Promise.all(
@@ -186,7 +192,7 @@ function printLimits(log: string, kept: Retention, { print }: Context): void {
   print({ log, below, slots, bytes, ended }, () => `${showName(log)}: ${keptText(kept)}`);
 }
 
-/** What is kept of a log, for people. */
+/** Describes the limits of a log in words. */
 export function keptText({ below, slots, bytes, ended = false }: Retention): string {
   if (ended) return 'ended; nothing is kept, and no log can have this name again';
   const limits = [

@@ -1,4 +1,4 @@
-/** `synodctl snapshot save` and `restore`, and `synodctl import`: a whole store to a file, from a file, and from a running etcd. */
+/** `synodctl snapshot` and `synodctl import` copy a whole store: to a file, from a file, or from a running etcd. */
 import { hasReason } from '../../../shared/base/errors.ts';
 import { ClientError } from '../../../shared/client/index.ts';
 import type { Recorded } from '../../../shared/kv/snapshot.ts';
@@ -56,9 +56,9 @@ const IMPORT_FLAGS = syntax(CONNECTION_FLAGS, syntax(REPLACE_FLAGS, SWITCH_FLAGS
   .option('--to <address>', 'HOST:PORT of the store (SYNOD_ENDPOINT; default: the local cluster)')
   .option('--to-user <name:password>', 'log in to the store as this user');
 
-/** Of one request to the source: a large etcd takes its time to count. Milliseconds. */
+/** The time limit of one request to the source, in milliseconds. A large etcd needs long to count its keys. */
 const SOURCE_MS = 60_000;
-/** Revisions that were compacted at the source before everything was read. */
+/** How often an import is attempted if the source compacts its revision before everything is read. */
 const TRIES_MAX = 10;
 const LINES_MAX = 20;
 const V2_KEYS =
@@ -75,7 +75,8 @@ const save = storeCommand({
     if (options.format === 'etcd') return saveForEtcd(path, options, context);
     if (options.rootPasswordFile !== undefined) throw new UsageError('--root-password-file needs --format etcd');
     const { io, print, place } = context;
-    // The save renames a new file over the old one, and a name such as /dev/stdout then still leads to the old one.
+    // Resolve the path before saving. The save renames a new file over the old one, after which a name such as
+    // /dev/stdout would still lead to the old file.
     const saved = await resolveTarget(path);
     const bytes = await aloud(
       io,
@@ -106,7 +107,10 @@ async function saveForEtcd(
   return OK;
 }
 
-/** Whoever runs this in a script must hear that Ctrl-C or a signal came before it was done. */
+/**
+ * Turns an interruption into an error with a message. Most commands end silently on Ctrl-C, but the log of a script
+ * must show that the copy was not made.
+ */
 async function aloud<T>({ signal }: Io, work: Promise<T>): Promise<T> {
   try {
     return await work;
@@ -217,14 +221,14 @@ export async function copyOptionsOf(
   return { replace, rootPassword, askPassword: () => (asked ??= askPassword(io, logins)) };
 }
 
-/** A store that was copied into itself would lose what is written meanwhile. */
+/** Refuses to import a store into itself, which would lose the writes that arrive during the copy. */
 async function requireOther(from: StoreClient, to: StoreClient): Promise<void> {
-  // The cause of a refusal shows again when the copy begins.
+  // Ignore a refusal here; the copy will run into it again and report it.
   const before = await fetchPosition(to).catch((error: unknown) => {
     if (!(error instanceof ClientError) || error.silent || error.unreachable) throw error;
   });
   const { store, revision } = await fetchOrigin(from);
-  // Clusters of one name look alike, but hardly at the same revision.
+  // Stores of two clusters with the same name have the same id, so compare the revisions too, which rarely coincide.
   if (store === before?.store && revision >= before.revision && revision <= (await fetchPosition(to)).revision)
     throw new UsageError(
       '--from and --to are the same store; --to names the store that is written. If they are two clusters with one id, at one revision by chance, put a key into one of them first',
@@ -246,7 +250,7 @@ function sourceOf({ from, user, ...options }: FlagsOf<typeof IMPORT_FLAGS>, io: 
 
 export function report(copied: Copied | Mirrored, { print }: StoreContext): number {
   print(copied, () => linesOf(copied).map(showLine));
-  // Not the code of a refusal, which would tell a script that the store is as it was.
+  // If some records were refused, do not exit with 1, which would tell a script that the store is unchanged.
   return copied.refused.length === 0 ? OK : EXIT.unknown;
 }
 

@@ -1,4 +1,7 @@
-/** What `synodctl status` tells a person to do about a standby (R17). */
+/**
+ * The advice of `synodctl status` about a standby: an acceptor that runs but is not a member of the configuration
+ * (R17).
+ */
 import type { Context } from '../context.ts';
 import type { EndpointOptions } from '../../../shared/ops/endpoints.ts';
 import { DEFAULT_PORT_BASE } from '../../../shared/client/local-ports.ts';
@@ -7,16 +10,24 @@ import { shellText } from '../../../shared/ops/text.ts';
 import type { Diagnosis } from '../../../shared/ops/diagnosis/diagnose.ts';
 import { isPartialOutage, STATUS_WORDS } from '../../../shared/ops/diagnosis/findings.ts';
 
-/** For its row. `--json` has the acceptor's own words, with the ids of the disks. */
+/**
+ * Returns the short note in the standby's row. `--json` has the acceptor's own explanation instead, with the ids of the
+ * disks.
+ */
 export function standbyNote({ standby }: Member): string {
   return standby === 'lost' ? 'it runs on another disk than it had; see below' : 'it is no member; see below';
 }
 
-/** A standby's own words advise a change of the acceptors, but it does not know whether one is possible. */
+/**
+ * A standby's own message recommends changing the acceptors, but the standby does not know that this needs a quorum.
+ */
 export const STANDBY_WITHOUT_QUORUM =
   'No acceptor can be replaced or added until there is a quorum again. Only if too many have lost their data for good, see "After losing a majority" in docs/run/backup.md.';
 
-/** Whether standbys can be made members. Undefined: something else is wrong, and all that a standby says may matter. */
+/**
+ * Whether standbys can be made members. Returns undefined if the cluster has a different problem, in which case the
+ * standby's own message should be shown in full.
+ */
 export function prospectOfStandbys({ canDecide, verdict, voters }: Diagnosis): 'can join' | 'no quorum' | undefined {
   const word = STATUS_WORDS[verdict.reason.code];
   const canChoose = canDecide === true || isPartialOutage(verdict.reason);
@@ -24,7 +35,7 @@ export function prospectOfStandbys({ canDecide, verdict, voters }: Diagnosis): '
   return voters.canReconfigure ? 'can join' : 'no quorum';
 }
 
-/** What to do, and the command, with the flags that lead to this cluster. */
+/** Returns advice on a standby, and the command to run, including the flags that select this cluster. */
 export function standbyAdvice(
   { id, place, standby }: Member,
   options: EndpointOptions,

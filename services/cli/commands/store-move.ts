@@ -1,4 +1,7 @@
-/** `synodctl store move`: adds a group to a store, waits until that group serves it, and with `--finish` takes the old group away. */
+/**
+ * `synodctl store move` adds a second group of learners to a store, and waits until that group serves it. With
+ * `--finish` it then removes the old group.
+ */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { SynodError } from '../../../shared/base/errors.ts';
 import { DEFAULT_TIMING } from '../../../shared/base/timing.ts';
@@ -37,7 +40,7 @@ export const moveStoreCommand = clusterCommand({
     const [from = to, before] = groupsOf(seen.members, storeLog(store.number));
     if (!force) requireAsSafe(seen, from, to);
     const list = await place(store, from === to ? [to] : [from, to], context);
-    // A move is called off when its new group has failed, so that must not wait for anybody.
+    // Cancelling must not wait for any learner, because the usual reason for it is that the new group has failed.
     const isCalledOff = from === to && before !== undefined;
     const urls = isCalledOff ? [] : await waitUntilServed(store, cluster, { from, to, list }, context);
     if (from !== to && finish) await place(store, [to], context);
@@ -67,7 +70,7 @@ async function waitUntilServed(
   const { signal, err } = context.io;
   for (let said = ''; ;) {
     const learners = (await askLearners(context, cluster, signal)).filter(({ isOther }) => isOther !== true);
-    // Meanwhile an operator may remove a learner that is down, or call the move off.
+    // Use the newest list of members: while we wait, an operator may remove a learner that is down, or cancel the move.
     const newest = learners.reduce(
       (best, { members }) => (members && members.number > best.number ? readMembers(members) : best),
       list,

@@ -1,4 +1,4 @@
-/** `synodctl store`: the stores for clients of etcd. */
+/** `synodctl store` creates, changes, lists and deletes the stores for etcd clients. */
 import { ClientError } from '../../../shared/client/index.ts';
 import type { SynodClient } from '../../../shared/client/index.ts';
 import { DEFAULT_STORE, isPrivate, KEEP_MS_MAX, PORT_STEP } from '../../../shared/machine/stores.ts';
@@ -97,7 +97,8 @@ const set = clusterCommand({
     const prepare = async (client: SynodClient): Promise<StoresCommand> => {
       const { stores } = await listedBy(client);
       const store = stores.find((each) => each.name === name);
-      // The clients that are connected now would stay, and a tenant would get the metrics of the learners.
+      // An open store cannot get its own CA later: clients that are already connected would stay connected, and a
+      // tenant would get the learners' metrics.
       if (ca !== undefined && store !== undefined && store.ca === undefined)
         throw new UsageError(`store ${name} has no authority of its own to replace: only store create gives it one`);
       return { set: name, ...applyLimits(options, store ?? {}), ca };
@@ -115,7 +116,7 @@ const remove = clusterCommand({
     const prepare = async (client: SynodClient): Promise<StoresCommand> => {
       const { stores, cluster } = await listedBy(client);
       const store = stores.find((each) => each.name === name);
-      // The state machine refuses any other name, and says why.
+      // If there is no such store, send the command anyway: the state machine refuses it with the reason.
       if (store !== undefined) await confirmDeletion(context.io, yes, () => describeLoss(store, cluster, context));
       return { delete: name };
     };
@@ -197,7 +198,8 @@ async function change(
     answer: (await executeAsSeen(client, MACHINE, () => prepare(client), context)) as StoresResult,
     cluster: client.cluster,
   }));
-  // A creation is also late if another store was deleted meanwhile. It is safe to try again, since it destroys nothing.
+  // `late` means that the list of stores changed after it was read, for example because another store was deleted. A
+  // creation destroys nothing, so it is safe to retry.
   if ('late' in answer && kind === 'create') return change(kind, prepare, context, group);
   // This also runs for a store that is gone already, so that the same command finishes an interrupted deletion.
   if (kind === 'delete') await unplaceDeleted(context);
@@ -208,7 +210,8 @@ async function change(
   const learners = isPlaceShown
     ? await askLearners(context, cluster, context.io.signal, kind === 'create' ? store : undefined, list)
     : [];
-  // After Ctrl-C the outcome is known, but not all learners have said where they serve the store.
+  // After Ctrl-C the change is done, but some learners may not have reported the store's address yet, so print no
+  // addresses.
   const isCutShort = context.io.signal.aborted;
   context.print(plain(store, isCutShort ? undefined : learners), () => {
     if (kind === 'delete')
@@ -246,7 +249,10 @@ function plain(store: StoreEntry, learners: readonly Learner[] | undefined): obj
   };
 }
 
-/** `quota` is the store's own limit, or null, so the one in force has another name. */
+/**
+ * Returns a store's usage for the JSON output. The effective quota is called `bytesMax`, because `quota` is the store's
+ * own limit, which may be null.
+ */
 function figuresOf(row: StoreRow | undefined): object {
   if (row === undefined) return {};
   const {

@@ -1,4 +1,4 @@
-/** The lines of `synodctl top`: everything in 80 columns, and in as many lines as there are. */
+/** Lays out the screen of `synodctl top`, in 80 columns and as many rows as the terminal has. */
 import { MEMBER_TONES, paint } from '../sheet.ts';
 import { bytesText, columnsOf, cutTo, showLine, showName, timeText } from '../../../shared/ops/text.ts';
 import { STORE_COLUMNS, storeCells } from '../../../shared/ops/store/rows.ts';
@@ -6,7 +6,7 @@ import { leaderText, noLogsText } from './log-rows.ts';
 import { ENDS } from './top-view.ts';
 import type { Quantiles, Row, View } from './top-view.ts';
 
-/** Widths of columns, each with one space before it but the first; negative: to the left. */
+/** The widths of columns, which are separated by one space. A negative width aligns the column to the left. */
 type Widths = readonly number[];
 
 const PROPOSERS: Widths = [-8, -9, 5, 9, 6, 8, 13, 13];
@@ -21,16 +21,16 @@ const STATE_COLUMN = 9;
 /** A line of the screen. The line of a member carries its state, which gets a colour after the line is cut to the width. */
 type Line = string | { readonly text: string; readonly state: Row['state'] };
 
-/** The size of a screen, and whether it is drawn again and again. */
+/** The size of the screen. `live` is true if it is redrawn in place. */
 export interface Size {
   readonly columns: number;
   readonly rows: number;
   readonly live: boolean;
-  /** Whether states have colours. Default: not. */
+  /** Whether to colour the states. Default: false. */
   readonly color?: boolean | undefined;
 }
 
-/** One screen; logs that do not fit are counted in the last line. */
+/** Returns the lines of one screen. If not all logs fit, the last line says how many are missing. */
 export function screenOf(view: View, at: number, { columns, rows, live, color }: Size): string[] {
   const lines = [...headLines(view, at, columns, live), ...memberLines(view)];
   lines.push(...storeLines(view, Math.floor((rows - lines.length) / 2)));
@@ -96,7 +96,10 @@ function learnerLine({ id, state, now, perSecond, ms }: Row): string {
   ]);
 }
 
-/** Why a member is not ready comes in its place where it is down, and under it where it still has something to show. */
+/**
+ * Adds the reason why a member is not ready. The reason replaces the figures of a member that did not answer, and
+ * otherwise goes on a line below them.
+ */
 function withWhy({ id, state, why }: Row, text: string): Line[] {
   if (state === 'ready') return [{ text, state }];
   if (hasAnswered({ state })) return [{ text, state }, `         ${why}`];
@@ -111,7 +114,7 @@ function isAnybodyUp({ proposers, acceptors, learners }: View): boolean {
   return [...proposers, ...acceptors, ...learners].some(hasAnswered);
 }
 
-/** The stores get up to `rows` lines, and at least one for the busiest. */
+/** Returns the table of stores in about `rows` lines. The busiest store is always shown. */
 function storeLines({ stores }: View, rows: number): string[] {
   if (stores.length === 0) return [];
   const shown = stores.slice(0, Math.max(1, rows - 2));
@@ -158,7 +161,7 @@ function line(widths: Widths, cells: readonly string[]): string {
     .trimEnd();
 }
 
-/** `0.8/2.5`: half took less than the first, all but one in a hundred less than the second. */
+/** Formats the median and the 99th percentile, such as `0.8/2.5`. */
 function msText({ p50, p99 }: Quantiles = { p50: null, p99: null }): string {
   if (p50 === null || p99 === null) return '–';
   return [p50, p99].map((ms) => ms.toFixed(ms >= 100 ? 0 : 1)).join('/');

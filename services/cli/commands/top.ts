@@ -1,4 +1,4 @@
-/** `synodctl top`: the whole cluster at work, drawn again every second. */
+/** `synodctl top` shows the activity of the whole cluster, and refreshes it every second. */
 import { sleep } from '../../../shared/base/retry.ts';
 import { realClock } from '../../../shared/process/clock.ts';
 import { OK, contextOf } from '../context.ts';
@@ -17,9 +17,9 @@ import { syntax } from '../flags.ts';
 import type { FlagsOf, ClusterFlags } from '../flags.ts';
 import { duration } from '../parse.ts';
 
-/** Logs that are looked at. */
+/** The maximum number of logs to fetch from each member. */
 const LOGS_MAX = 1_000;
-/** Where there is no terminal to ask. */
+/** The size of the screen if there is no terminal. */
 const COLUMNS = 80;
 const ROWS = 24;
 
@@ -61,7 +61,7 @@ export const topCommand = clusterCommand({
   },
 });
 
-/** Draws until q or Ctrl-C; the terminal is then as it was. */
+/** Redraws the screen until the user presses q or Ctrl-C, and then restores the terminal. */
 async function live(options: TopFlags, context: Context, intervalMs: number, screen: Screen): Promise<number> {
   const quit = new AbortController();
   const signal = AbortSignal.any([quit.signal, context.io.signal]);
@@ -88,11 +88,12 @@ function sizeOf({ screen, color }: Io, live: boolean): Size {
 }
 
 async function sample(options: TopFlags, context: Context, intervalMs: number): Promise<Sample> {
-  // Members come and go: who listens is found out each time. One that hangs must not hold up the next screen for long.
+  // Look the members up again for each sample, because they come and go. The time limit below keeps a member that hangs
+  // from delaying the next screen for long.
   const { endpoints } = await contextOf(options, context.io);
   const isPatient = options.once === true && options.timeout !== undefined;
   const timeoutMs = Math.min(context.timeoutMs, isPatient ? Infinity : Math.max(intervalMs, DEFAULT_TIMING.tickMs));
-  // Most members answer at once, however long the wait for another one is.
+  // Take the time before asking: most members answer at once, even if one of them takes long.
   const at = performance.now();
   const members = await gather({ ...context, endpoints, timeoutMs }, { all: false, logsMax: LOGS_MAX });
   return {
@@ -102,7 +103,7 @@ async function sample(options: TopFlags, context: Context, intervalMs: number): 
   };
 }
 
-/** Undefined as soon as the signal comes: what was asked for is not waited for. */
+/** Resolves with the result of `work`, or with undefined as soon as the signal is aborted. */
 function until<T>(signal: AbortSignal, work: Promise<T>): Promise<T | undefined> {
   return Promise.race([
     work,

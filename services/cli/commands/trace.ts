@@ -1,4 +1,4 @@
-/** `synodctl trace`: what really happens in a running cluster, of all its members in one order. */
+/** `synodctl trace` merges the events of all members of a running cluster into one sequence. */
 import { messageOf } from '../../../shared/base/errors.ts';
 import { memberName, mergeTraces, memberShort } from '../../../shared/client/trace.ts';
 import type { ProposalId, Proposed } from '../../../shared/client/index.ts';
@@ -27,11 +27,11 @@ import { syntax } from '../flags.ts';
 import type { FlagsOf } from '../flags.ts';
 import { duration } from '../parse.ts';
 
-/** What a picture takes; more is not readable, and memory is bounded. */
+/** The maximum number of rows in an SVG chart. This keeps it readable, and bounds the memory. */
 const SVG_ROWS_MAX = 2_000;
-/** A chart's rows wait so long for more that belong to them. Milliseconds. */
+/** How long a row of the chart waits for further events that belong to it, in milliseconds. */
 const FLUSH_MS = 150;
-/** How long `--propose` waits, once it is answered, for all learners to apply it. Milliseconds. */
+/** How long `--propose` waits for all learners to apply the value after it was chosen, in milliseconds. */
 const APPLY_MS = 3_000;
 const FOR_MS_MAX = 7 * 24 * 3_600_000;
 
@@ -116,7 +116,10 @@ export const traceCommand = clusterCommand({
   },
 });
 
-/** The members that take a connection; of the others it is told, and they hold nobody up. Throws where there is none. */
+/**
+ * Returns the addresses of the members that accept a connection, and warns about each of the others. Throws if none
+ * does.
+ */
 async function addressesOf(context: Context): Promise<string[]> {
   const { endpoints, io, timeoutMs } = context;
   const failures: unknown[] = [];
@@ -138,7 +141,7 @@ async function addressesOf(context: Context): Promise<string[]> {
   const addresses = (await Promise.all(asked)).flat();
   if (addresses.length > 0) return addresses;
   if (failures.length > 0) throw failures[0];
-  // Throws, with what to start, where there is nobody at all.
+  // No member is listening, so this throws the usual error, which says how to start a cluster.
   return endpoints.reachable('acceptor');
 }
 
@@ -147,7 +150,7 @@ function sayChange({ address, member, change, why }: TraceChange, { io }: Contex
     io.err(showLine(`${member === undefined ? address : memberName(member)} is not followed: ${why}`));
 }
 
-/** Proposes, waits until it is applied everywhere, and gives what belongs to it. */
+/** Proposes a value, waits until all learners have applied it, and returns the events that concern it. */
 async function proposeTraced(
   merged: MergedTrace,
   members: readonly TraceMember[],
@@ -186,12 +189,12 @@ function covers({ first, count }: Traced, slot: number): boolean {
   return first !== undefined && first <= slot && slot < first + count;
 }
 
-/** It names the slots that it reports from, and is about the whole log. */
+/** Whether the event is a phase-1 message. Such a message concerns the whole log, although it names a first slot. */
 function isPhase1({ message }: Traced): boolean {
   return message === 'ask' || message === 'prepare' || message === 'promise';
 }
 
-/** Prints events in the form that was asked for, and keeps what a picture needs. */
+/** Prints events as JSON, as lines or as a chart, and collects the rows for `--svg`. */
 class EventPrinter {
   readonly #options: TraceFlags;
   readonly #context: Context;
@@ -250,7 +253,10 @@ class EventPrinter {
   }
 }
 
-/** `CLIENT:SESSION:SEQUENCE`, the client's id or key in hex digits or base64; of a decree the client alone. */
+/**
+ * Parses `CLIENT:SESSION:SEQUENCE`, or only `CLIENT` for a decree. CLIENT is the client's id or key, in hex digits or
+ * base64.
+ */
 function parseId(given: string): ProposalId {
   const [client = '', session = '0', sequence = '0', ...more] = given.split(':');
   const hex = idOfClient(Buffer.from(client, /^([0-9a-f]{32}){1,2}$/i.test(client) ? 'hex' : 'base64'));
@@ -263,9 +269,9 @@ function parseId(given: string): ProposalId {
   return { client: hex, session: first, sequence: second };
 }
 
-/** `16:02:03.412  p1 ──▶ a*   prepare 4.p1` */
+/** Formats an event as a line such as `16:02:03.412  p1 ──▶ a*   prepare 4.p1`. */
 function timelineLine(event: Traced, showLog: boolean): string {
-  // Without the day: everything in a trace happens while it is followed.
+  // Leave out the date: a trace shows only what is happening now.
   const at = timeText(event.wallMs, true).slice(-12);
   const log = showLog && event.log !== '' ? `  ${logText(event)}` : '';
   return showLine(`${at}  ${whoText(event).padEnd(10)} ${describe(event)}${log}`);

@@ -28,7 +28,7 @@ const lostCommand = command({
     const cluster = await openCluster(options, io);
     const seen = await cluster.acceptors.look();
     const layout = readLayout(seen);
-    // After a crash, the directory may still have members that have left the cluster.
+    // If an earlier run crashed, the cluster directory may still list members that have left the cluster.
     const left = cluster.directory?.members.filter(
       (member) => !layout.members.some((each) => isSameMember(each, member)),
     );
@@ -57,7 +57,7 @@ const lostCommand = command({
   },
 });
 
-/** A typing error must not remove the zone that is left. */
+/** Refuses if a member of the zone still answers, so that a mistyped name cannot remove the surviving zone. */
 async function requireSilent(zone: string, lost: readonly Member[], { context }: Cluster): Promise<void> {
   const answers = await gather(context, { all: false, logsMax: 0 });
   const running = lost.filter(({ role, id }) =>

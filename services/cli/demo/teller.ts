@@ -1,6 +1,6 @@
 /**
- * How a demonstration is told: as text with at most 80 columns, with messages drawn between lanes, or as one JSON object per line.
- * Only the text waits for its reader. The cluster runs ahead, so that the pace changes nothing of what happens.
+ * Prints a demonstration: as text in 80 columns with a chart of the messages, or as one JSON object per line. Only the
+ * printing pauses for the reader. The cluster runs ahead, so the pauses do not affect what happens.
  */
 import { styleText } from 'node:util';
 import type { Traced } from '../../../shared/client/trace.ts';
@@ -16,14 +16,14 @@ import type { Text } from '../../../shared/ops/language.ts';
 
 const COLUMNS = 80;
 
-/** The time that a reader gets for each word of a sentence, and for a row of the chart. */
+/** The pause after each word of a sentence, and after each row of the chart, in milliseconds. */
 const WORD_MS = 220;
 const ROW_MS = 150;
 
 export interface TellerOptions {
   readonly demo: string;
   readonly json: boolean;
-  /** Without pauses. JSON never has any. */
+  /** Print without pauses. JSON output never pauses. */
   readonly fast: boolean;
   readonly lanes: readonly string[];
   readonly wait: (ms: number) => Promise<void>;
@@ -47,7 +47,7 @@ export class TerminalTeller implements Teller {
     this.#say({ title: text }, ['', this.#paint('bold', text)]);
   }
 
-  /** A scene begins. Says what will be done, before it is done. */
+  /** Begins a scene, and announces what is about to happen in it. */
   scene({ en: text }: Text): void {
     const head = this.#paint('gray', this.#chart.head());
     this.#say({ scene: text }, ['', ...wrap(`${++this.#scenes}. ${text}`, ''), '', head], readingMs(text));
@@ -57,7 +57,7 @@ export class TerminalTeller implements Teller {
     this.#say({ text }, wrap(text, '   '), readingMs(text));
   }
 
-  /** An event, for programs. People get rows. */
+  /** Prints a raw event, only with `--json`. Text output gets the events as chart rows, through `row`. */
   event(event: Traced): void {
     const { json, demo } = this.#options;
     if (json && !this.#ended) this.#io.out(`{"demo":${JSON.stringify(demo)},"event":${jsonLine(event)}}`);
@@ -79,16 +79,16 @@ export class TerminalTeller implements Teller {
     this.#say({ claim: text, holds, because }, lines, readingMs(text));
   }
 
-  /** `stays`: the cluster keeps running, so the log can be read. */
+  /** Prints the conclusion. `stays` is true if the cluster keeps running, so that the user can still read the log. */
   end(claims: number, ms: number, log: string, stays: boolean): void {
-    // What happens from now on belongs to no scene.
+    // Events that arrive from now on belong to no scene, and are not printed.
     this.#ended = true;
     const text = `All ${claims} statements match the recorded events (${ageText(ms)}).`;
     const more = `To see what remains: synodctl log --log ${log} --all`;
     this.#say({ done: true, claims, log }, ['', text, ...(stays ? [more] : [])]);
   }
 
-  /** Resolves once everything that was told so far is printed. */
+  /** Resolves once all queued lines are printed. */
   printed(): Promise<void> {
     return this.#printed;
   }
@@ -106,7 +106,7 @@ export class TerminalTeller implements Teller {
     if (fast || json) print();
     else
       this.#printed = this.#printed.then(async () => {
-        // Whoever interrupts does not want the rest.
+        // After Ctrl-C, drop the lines that are still queued.
         if (this.#io.signal.aborted) return;
         print();
         await wait(pauseMs);

@@ -1,4 +1,7 @@
-/** `synodctl snapshot salvage DIR FILE`: what is sound of a store that is damaged at every learner, from the folder of a stopped one. */
+/**
+ * `synodctl snapshot salvage DIR FILE` saves the intact part of a store that is damaged at every learner, from the data
+ * directory of a stopped learner.
+ */
 import { existsSync, rmSync } from 'node:fs';
 import { resolve, sep } from 'node:path';
 import { STORE_SUM } from '../../../shared/machine/row-sum.ts';
@@ -27,15 +30,18 @@ import type { Output } from '../output.ts';
 const REMEDY = 'Nothing can be salvaged from it: try the folder of another learner';
 
 interface Report extends Pick<Salvaged, 'revision' | 'saved' | 'skipped' | 'damagedRows' | 'isWhole' | 'auth'> {
-  /** Whose folder it is; null if its identity is lost. */
+  /** The learner that owns the directory; null if its identity is lost. */
   readonly from: ReplicaIdentity | null;
   readonly file: string;
   readonly bytes: number;
   readonly log: string;
-  /** All slots below are applied. */
+  /** The learner has applied all slots below this one. */
   readonly next: number;
   readonly isDisputed: boolean;
-  /** Logs whose progress is damaged. The store may be one of them, and what has its name only a beginning that was learned again. */
+  /**
+   * The number of logs whose name cannot be read, because their progress record is damaged. The store may be one of
+   * them; the log that has its name is then only the beginning that the learner has learned again.
+   */
   readonly unnamedLogs: number;
 }
 
@@ -45,7 +51,7 @@ export async function salvageStore(
   number: number,
   { io, print }: Output,
 ): Promise<number> {
-  // It may be the last snapshot, which has what this one lacks.
+  // Never overwrite a file: it may be the last good snapshot, with data that the salvaged one lacks.
   if (existsSync(file)) throw new UsageError(`${file} exists: give the name of a new file`);
   if (resolve(file).startsWith(`${resolve(folder)}${sep}`))
     throw new UsageError(`${file} is in the learner's folder, which is not to change`);

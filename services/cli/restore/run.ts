@@ -1,4 +1,7 @@
-/** `synodctl cluster restore DIR`: a new cluster from what one learner of each group holds, when the acceptors are lost beyond repair. */
+/**
+ * `synodctl cluster restore DIR` builds a new cluster from the data of one learner of each group, when the acceptors
+ * are lost for good.
+ */
 import { resolve, sep } from 'node:path';
 import { RESERVED_LOG_PREFIX } from '../../../shared/base/limits.ts';
 import { MACHINE_LOG_PREFIX, RETENTION_LOG, STORES_LOG } from '../../../shared/machine/machines.ts';
@@ -28,10 +31,13 @@ import { shellName, shellText, showName } from '../../../shared/ops/text.ts';
 import type { RestoreFlags } from '../commands/cluster.ts';
 import type { Output } from '../output.ts';
 
-/** Logs that are listed for a person; `--json` lists all. */
+/** The maximum number of logs in the text output; `--json` lists all. */
 const LOGS_SHOWN = 40;
 
-/** No refusal: of two learners that differ, the right one has the dispute too. */
+/**
+ * A dispute causes only this warning and not a refusal, because when two learners differ, the correct one records the
+ * dispute too.
+ */
 const ABOUT_DISPUTES = [
   "There, this learner's state differed from that of others, and no majority has upheld it. A restore makes it final.",
   'Unless you know that it is right, restore from a learner without such a line, or leave the log out with --without LOG.',
@@ -93,7 +99,7 @@ function remedyOf({ without = [] }: RestoreFlags): string {
     : WITHOUT_SCAN;
 }
 
-/** Reads all of each replica. Logs that were left out do not count. */
+/** Reads each replica completely, and returns the damaged logs among those that would be restored. */
 function damagedIn({ store: first, ends, holderOf }: Source): string[] {
   return [...new Set([first, ...ends.keys().map(holderOf)])].flatMap((store) => {
     for (const _pause of store.check());
@@ -101,7 +107,10 @@ function damagedIn({ store: first, ends, holderOf }: Source): string[] {
   });
 }
 
-/** Without this, the stores of another group would come back empty. */
+/**
+ * Refuses if a store is in none of the given directories. Otherwise the stores of another group of learners would come
+ * back empty.
+ */
 function refuseAbsent({ uncovered, ends }: Source): void {
   const absent = uncovered.filter(({ log }) => !ends.has(log));
   if (absent.length === 0) return;
@@ -113,7 +122,10 @@ function refuseAbsent({ uncovered, ends }: Source): void {
   );
 }
 
-/** R7: members of two clusters with one id would take one another for their own. */
+/**
+ * Refuses to reuse the old cluster's id. R7: members of two clusters with the same id would accept each other's
+ * messages.
+ */
 function refuseSame({ cluster }: RestoreFlags, identity: ReplicaIdentity): void {
   if (identity === LOST_IDENTITY && cluster !== 'new')
     throw new SynodError(
@@ -127,7 +139,10 @@ function refuseSame({ cluster }: RestoreFlags, identity: ReplicaIdentity): void 
     );
 }
 
-/** Learners serve only the stores of the list, and take the others for deleted as soon as the list goes past their numbers. */
+/**
+ * Refuses to restore a store that is missing from the list of stores. Learners serve only listed stores, and treat an
+ * unlisted one as deleted as soon as the list has a higher number.
+ */
 function refuseUnlisted(source: Source): void {
   const last = lastListed(source);
   const unlisted = [...source.ends.keys()].filter((log) => (storeNumber(log) ?? 0) > last);
@@ -142,13 +157,13 @@ function refuseUnlisted(source: Source): void {
   );
 }
 
-/** The greatest number of a store that the list knows of. */
+/** Returns the highest store number that the list of stores has assigned. */
 function lastListed({ store, ends, relisted = [] }: Source): number {
   if (!ends.has(STORES_LOG)) return relisted.at(-1)?.number ?? DEFAULT_STORE.number;
   try {
     return store.view(STORES_LOG, lastStoreIn);
   } catch (error) {
-    // A damaged list is refused like any other damaged log.
+    // If the list is damaged, pass this check: the list is refused later, like any other damaged log.
     if ([...store.stopped()].some(({ log }) => log === STORES_LOG)) return Infinity;
     throw error;
   }
@@ -165,7 +180,7 @@ function holdings(folder: string, identity: ReplicaIdentity, source: Source): st
   const named = [...machines, ...logs.slice(0, LOGS_SHOWN)];
   const shown = [...stores, ...named.map(([log, end]) => [showName(log), String(end)])];
   const more = logs.slice(LOGS_SHOWN);
-  // People compare learners by these lines, so what is not listed must show in them too.
+  // Users compare learners by this output, so it must also reflect the size of the logs that are not listed.
   const slots = more.reduce((sum, [, end]) => sum + end, 0);
   const own = ends.size - shown.length - more.length;
   return [
@@ -205,7 +220,7 @@ function newList(relisted: Relisted): string[] {
   ];
 }
 
-/** What is lost, without softening. */
+/** Returns the warning about everything that the new cluster may lack. */
 function missing({ cluster }: Plan, { without = [], relistStores }: RestoreFlags): string[] {
   const isListed = (log: string): boolean =>
     storeNumber(log) === DEFAULT_STORE.number || !(relistStores === true || without.includes(STORES_LOG));
