@@ -34,14 +34,14 @@ export const completionCommand: Declaration = (program, invocation) => {
   add(program, invocation);
 };
 
-function allOf(command: Command, words = command.name()): Found[] {
+function listCommands(command: Command, words = command.name()): Found[] {
   const { commands } = command;
   const options = command.createHelp().visibleOptions(command);
-  return [{ words, commands, options }, ...commands.flatMap((each) => allOf(each, `${words} ${each.name()}`))];
+  return [{ words, commands, options }, ...commands.flatMap((each) => listCommands(each, `${words} ${each.name()}`))];
 }
 
 /** The flags that take the next word as their value. */
-function valuedOf({ options }: Found): string[] {
+function flagsWithValue({ options }: Found): string[] {
   return options.flatMap(({ required, short, long }) => (required ? [short ?? [], long ?? []].flat() : []));
 }
 
@@ -50,10 +50,10 @@ function valuedOf({ options }: Found): string[] {
  * given the words before it. It prints nothing if WORD is the value of a flag.
  */
 function offer(program: Command): string {
-  const cases = allOf(program).map((each) => {
+  const cases = listCommands(program).map((each) => {
     const commands = each.commands.map((command) => command.name()).join(' ');
     const flags = each.options.flatMap(({ long }) => long ?? []).join(' ');
-    return `    '${each.words}') commands='${commands}' flags='${flags}' valued='${valuedOf(each).join(' ')}' ;;`;
+    return `    '${each.words}') commands='${commands}' flags='${flags}' valued='${flagsWithValue(each).join(' ')}' ;;`;
   });
   return `_synodctl_command() {
   case $1 in
@@ -94,9 +94,9 @@ compdef _synodctl synodctl`;
 
 function fish(program: Command): string {
   const quoted = (text: string): string => `'${text.replaceAll(/['\\]/g, '\\$&')}'`;
-  const all = allOf(program);
+  const all = listCommands(program);
   const parents = all.filter(({ commands }) => commands.length > 0);
-  const valued = parents.flatMap((each) => valuedOf(each).map((flag) => quoted(`${each.words} ${flag}`)));
+  const valued = parents.flatMap((each) => flagsWithValue(each).map((flag) => quoted(`${each.words} ${flag}`)));
   const lines = all.flatMap(({ words, commands, options }) => {
     const start = `complete -c synodctl -n '__synodctl_at ${words}'`;
     return [

@@ -36,12 +36,12 @@ export interface Io extends Surroundings {
    * Runs the whole command again in a child process. Missing in that child, and when synodctl runs inside another
    * program, such as a test.
    */
-  readonly apart?: () => Promise<Ended>;
+  readonly runInChild?: () => Promise<ChildResult>;
   /**
    * Exists only in that child. Reports the paths that it is about to create, so that the parent can delete them if the
    * child dies.
    */
-  readonly making?: (paths: readonly string[]) => Promise<void>;
+  readonly reportPaths?: (paths: readonly string[]) => Promise<void>;
   /** Reads a line without echoing it. Missing if standard input is not a terminal. */
   readonly askSecret?: (prompt: string) => Promise<string>;
   /** Full-screen access to the terminal. Missing unless both standard input and standard output are a terminal. */
@@ -49,11 +49,11 @@ export interface Io extends Surroundings {
 }
 
 /** How a child process ended. */
-export interface Ended {
+export interface ChildResult {
   /** The child's exit code, or the signal that killed it. */
   readonly end: number | NodeJS.Signals;
   /** Everything that the child wrote to standard error. */
-  readonly said: string;
+  readonly stderr: string;
   /** The paths that the child last reported with `reportPaths`. */
   readonly made: readonly string[];
 }
@@ -102,7 +102,7 @@ export function processIo(signal: AbortSignal): Io {
  * input may be truncated, and Node can report its end before the signal. Await this before you use piped input, and
  * then check `Io.signal`.
  */
-export async function signalsHeard(): Promise<void> {
+export async function pendingSignals(): Promise<void> {
   // Wait for two turns of the event loop, because the first may be the same one that read the input.
   await nextTurn();
   await nextTurn();
@@ -110,7 +110,7 @@ export async function signalsHeard(): Promise<void> {
 
 async function* wholeInput(input: Io['input']): Io['input'] {
   yield* input;
-  await signalsHeard();
+  await pendingSignals();
 }
 
 /** Returns the first line of standard input, trimmed. */

@@ -4,7 +4,7 @@
  */
 import { isatty } from 'node:tty';
 import { closeStrayDebugger } from '../../shared/process/lifecycle.ts';
-import { APART, asChild, asParent } from './child-process.ts';
+import { CHILD_FLAG, asChild, asParent } from './child-process.ts';
 import { EXIT, INTERRUPTED, worseCode } from './exit.ts';
 import { processIo } from './io.ts';
 import type { Io } from './io.ts';
@@ -12,10 +12,10 @@ import { run } from './program.ts';
 import { terminal } from './terminal.ts';
 
 /** How long the process may continue after Ctrl-C, in milliseconds: normally, and while a cleanup is pending. */
-const LEAVE_MS = 500;
-const UNDO_MS = 20_000;
+const EXIT_MS = 500;
+const CLEANUP_MS = 20_000;
 
-const isChild = process.argv[2] === APART;
+const isChild = process.argv[2] === CHILD_FLAG;
 const args = process.argv.slice(isChild ? 3 : 2);
 const abort = new AbortController();
 let undoing = 0;
@@ -39,9 +39,9 @@ if (!isChild)
     ...(hasTerminal ? [['SIGHUP', 129] as const] : []),
   ] as const)
     process.once(signal, () => {
-      giveUp(exitCode, LEAVE_MS);
+      interrupt(exitCode, EXIT_MS);
       // A second Ctrl-C ends the process without waiting for cleanups.
-      process.once(signal, () => leave(exitCode));
+      process.once(signal, () => exitInterrupted(exitCode));
     });
 process.stdout.on('error', (error: NodeJS.ErrnoException) => {
   // EPIPE means that the reader has quit, as `head` does, which is not a failure. Any other error, such as a full disk,
@@ -52,7 +52,7 @@ process.stdout.on('error', (error: NodeJS.ErrnoException) => {
   isOutputLost ||= !isGone;
   // Stop the command, unless it is changing something. A change runs to its end without output, and the exit code
   // reports its result.
-  if (!isChanging && !abort.signal.aborted) giveUp(codeOf(EXIT.ok), 0);
+  if (!isChanging && !abort.signal.aborted) interrupt(withLostOutput(EXIT.ok), 0);
 });
 // Ignore a closed stderr: there is nowhere left to report it.
 process.stderr.on('error', () => undefined);
@@ -61,24 +61,24 @@ process.stderr.on('error', () => undefined);
  * Turns the exit code into a failure if output was lost. If the command was changing something, the report of its
  * result is lost, so the outcome is unknown.
  */
-function codeOf(code: number): number {
+function withLostOutput(code: number): number {
   return isOutputLost ? worseCode(code, isChanging ? EXIT.unknown : EXIT.refused) : code;
 }
 
 /** Aborts the command, and exits after `ms`. If a cleanup is pending, waits for it, up to `CLEANUP_MS`. */
-function giveUp(code: number, ms: number): void {
+function interrupt(code: number, ms: number): void {
   interruptedCode = code;
   abort.abort();
-  const end = performance.now() + UNDO_MS;
-  const look = (): void => {
-    if (undoing === 0 || performance.now() >= end) leave(code);
-    setTimeout(look, 100).unref();
+  const end = performance.now() + CLEANUP_MS;
+  const poll = (): void => {
+    if (undoing === 0 || performance.now() >= end) exitInterrupted(code);
+    setTimeout(poll, 100).unref();
   };
-  setTimeout(look, ms).unref();
+  setTimeout(poll, ms).unref();
 }
 
 /** Exits after an interruption. If a change has begun, the cluster may still complete it, so the outcome is unknown. */
-function leave(code: number): never {
+function exitInterrupted(code: number): never {
   if (isChanging) console.error(`synodctl: ${INTERRUPTED}`);
   process.exit(isChanging ? EXIT.unknown : code);
 }
@@ -106,4 +106,4 @@ for (const stream of [process.stdout, process.stderr])
     if (stream.writableLength === 0) setImmediate(resolve);
     else stream.write('', resolve);
   });
-process.exit(codeOf(code === EXIT.interrupted ? interruptedCode : code));
+process.exit(withLostOutput(code === EXIT.interrupted ? interruptedCode : code));

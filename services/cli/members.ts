@@ -79,12 +79,12 @@ function group(name: string, endpoints: Endpoints): Named[] | undefined {
  * Gives each place the id that its member has reported. A member that did not answer keeps the id of its position in
  * the list, unless another member has reported that id; it then gets the lowest free id of its role.
  */
-export function withIds(places: readonly Place[], told: readonly (number | undefined)[]): Place[] {
-  const known = places.map((place, at) => ({ ...place, id: told[at] ?? place.id }));
-  const claimed = new Set(known.filter((_, at) => told[at] !== undefined).map(nameOf));
+export function withIds(places: readonly Place[], reported: readonly (number | undefined)[]): Place[] {
+  const known = places.map((place, at) => ({ ...place, id: reported[at] ?? place.id }));
+  const claimed = new Set(known.filter((_, at) => reported[at] !== undefined).map(nameOf));
   const taken = new Set(known.map(nameOf));
   return known.map((place, at) => {
-    if (told[at] !== undefined || !claimed.has(nameOf(place))) return place;
+    if (reported[at] !== undefined || !claimed.has(nameOf(place))) return place;
     const free = { ...place, id: 1 };
     while (taken.has(nameOf(free))) free.id++;
     taken.add(nameOf(free));

@@ -258,7 +258,7 @@ test.each([
   ["mdb.c: Assertion 'IS_BRANCH(mp)' failed", 'has a damaged page'],
 ])('a child that aborts with "%s" is explained by "%s"', async (said, why) => {
   const io = { signal: new AbortController().signal } as Io;
-  const child = Promise.resolve({ end: 'SIGABRT', said, made: [] } as const);
+  const child = Promise.resolve({ end: 'SIGABRT', stderr: said, made: [] } as const);
   await expect(superviseChild(child, io, { directories: [folder], remedy: '', undo: () => undefined })).rejects.toThrow(
     why,
   );

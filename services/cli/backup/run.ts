@@ -54,7 +54,7 @@ export function listBackup(where: string, options: ReplayFlags, output: Output):
 
 export function verifyBackup(where: string, options: ReplayFlags, output: Output): Promise<number> {
   return withCatalog(where, options, output.io, async (catalog) => {
-    const verdict = await verify(catalog, await workOf(options, output));
+    const verdict = await verify(catalog, await prepareReplay(options, output));
     // Say that nothing can be restored only if there are no faults either: a span with a fault is not listed as sound,
     // yet the points before the fault can be restored.
     const isEmpty = verdict.sound.length === 0 && verdict.faults.length === 0;
@@ -89,7 +89,7 @@ export async function restoreBackup(where: string, options: BackupRestoreFlags, 
   const flag = unused.find((name) => options[name] !== undefined);
   if (flag !== undefined)
     throw new UsageError(`--${flag} has no effect here, with ${intoStore === undefined ? '--into' : '--into-store'}`);
-  const question = { point: pointOf(options), store, ...(await workOf(options, output)) };
+  const question = { point: pointOf(options), store, ...(await prepareReplay(options, output)) };
   if (isDryRun)
     return withCatalog(where, options, output.io, (catalog) => checkRestore(catalog, question, options, output));
   return withCatalog(where, options, output.io, (catalog) =>
@@ -122,17 +122,17 @@ export async function withCatalog<T>(
   }
 }
 
-export async function workOf(
+export async function prepareReplay(
   options: ReplayFlags,
   { io, print }: Output,
 ): Promise<Work & { wants: (log: string) => boolean }> {
   const { without = [], scratch } = options;
   const needed = without.find((log) => log === RETENTION_LOG || log === STORES_LOG);
   if (needed !== undefined) throw new UsageError(`--without ${needed}: the other logs cannot do without that one`);
-  let saidAt = performance.now();
+  let printedAt = performance.now();
   const onProgress = (bytes: number, all: number): void => {
-    if (performance.now() - saidAt < PROGRESS_MS) return;
-    saidAt = performance.now();
+    if (performance.now() - printedAt < PROGRESS_MS) return;
+    printedAt = performance.now();
     print({ progress: { bytes, all } }, () => `read ${bytesText(bytes)} of ${bytesText(all)}`);
   };
   const { machines } = await loadMachines(options.machines);

@@ -14,7 +14,7 @@ import type { StoreEntry, StoresResult } from '../../../shared/machine/stores.ts
 import { DEFAULT_GROUP } from '../../../shared/membership/groups.ts';
 import { askLearners, listedBy, placesOf } from '../../../shared/ops/store/served.ts';
 import { executeAsSeen } from '../commands/machine.ts';
-import { copyOptionsOf, report } from '../commands/snapshot.ts';
+import { readCopyOptions, report } from '../commands/snapshot.ts';
 import { contextOf, withClient } from '../context.ts';
 import type { CommonOptions, Context } from '../context.ts';
 import type { Io } from '../io.ts';
@@ -48,7 +48,7 @@ export async function restoreAsStore(
     );
     const env = { ...io.env, SYNOD_SECRET: options.secret ?? io.env['SYNOD_SECRET'] };
     const target = await storeContextOf({ ...options, endpoint }, { ...io, env });
-    const how = await copyOptionsOf(options, io, []);
+    const how = await readCopyOptions(options, io, []);
     const records = Readable.from(recordsOf(found, Math.max(revision, reached ?? 0)));
     return report(await withStore(target.place, (client) => copy(records, client, how, target)), target);
   });

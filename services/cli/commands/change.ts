@@ -42,7 +42,7 @@ import { createOutput } from '../output.ts';
 export type Verb = 'replace' | 'add' | 'remove' | 'quorum';
 
 /** The minimum time between two progress lines, in milliseconds. */
-const TELL_MS = 1_000;
+const PROGRESS_MS = 1_000;
 
 const CHANGE_FLAGS = syntax()
   .option(
@@ -118,12 +118,12 @@ export const setQuorumCommand = clusterCommand({
 
 async function change(verb: Verb, args: readonly string[], options: ChangeFlags, context: Context): Promise<number> {
   const { io, print } = context;
-  const wish = wishOf(verb, args, options);
+  const request = parseChange(verb, args, options);
   const acceptors = acceptorsOf(context, io.signal);
-  const planned = await acceptors.plan(await withLocalAddresses(wish, acceptors, context));
+  const planned = await acceptors.plan(await withLocalAddresses(request, acceptors, context));
   const plan = 'successor' in planned ? await examinePlan(planned, context) : planned;
   if ('successor' in plan) print(plannedJson(plan), () => planLines(plan).map(showLine));
-  else print({ stage: 'found', configuration: plan }, () => foundLines(plan, wish).map(showLine));
+  else print({ stage: 'found', configuration: plan }, () => foundLines(plan, request).map(showLine));
   if (options.dryRun === true) return OK;
   await carryOut(plan, acceptors, options, context);
   return OK;
@@ -134,13 +134,13 @@ async function change(verb: Verb, args: readonly string[], options: ChangeFlags,
  * asked for confirmation, so this prints only warnings and progress.
  */
 export async function changeAcceptors(
-  wish: RequestedChange,
+  request: RequestedChange,
   { force }: { readonly force: boolean },
   context: Context,
 ): Promise<void> {
   const { io, print } = context;
   const acceptors = acceptorsOf(context, io.signal);
-  const planned = await acceptors.plan(wish);
+  const planned = await acceptors.plan(request);
   const plan = 'successor' in planned ? await examinePlan(planned, context) : planned;
   if ('successor' in plan) print([], () => warningsOf(plan).map((warning) => showLine(`Warning: ${warning}`)));
   await carryOut(plan, acceptors, { yes: true, ...(force && { force }) }, context);
@@ -155,7 +155,7 @@ async function carryOut(
   const { io } = context;
   const chosen = 'successor' in plan ? await agree(plan, acceptors, options, context) : plan;
   try {
-    await acceptors.done(chosen, teller(chosen, options, context));
+    await acceptors.done(chosen, progressPrinter(chosen, options, context));
   } catch (error) {
     const why = io.signal.aborted ? 'interrupted' : messageOf(error);
     throw new PartialError(
@@ -196,7 +196,7 @@ export const configurationCommands = group(
 );
 
 /** Combines the command's arguments and the flags for further changes into one request. Throws UsageError. */
-export function wishOf(verb: Verb, args: readonly string[], options: ChangeFlags): RequestedChange {
+export function parseChange(verb: Verb, args: readonly string[], options: ChangeFlags): RequestedChange {
   const listed = (kind: Exclude<Verb, 'quorum'>): string[] =>
     [...(kind === verb ? args : []), options[kind] ?? []].flat().flatMap((each) => each.split(','));
   const { address } = options;
@@ -204,23 +204,28 @@ export function wishOf(verb: Verb, args: readonly string[], options: ChangeFlags
     throw new UsageError('--address is for a single acceptor; give several as ID=HOST:PORT ID=HOST:PORT');
   const newcomers = (kind: 'replace' | 'add'): Newcomer[] =>
     listed(kind).map((each, at) =>
-      newcomerOf(kind === verb && at === 0 && address !== undefined ? `${each}=${address}` : each),
+      parseNewcomer(kind === verb && at === 0 && address !== undefined ? `${each}=${address}` : each),
     );
   const quorum = verb === 'quorum' ? args[0] : options.quorum;
   if (quorum !== undefined && !isQuorumSetting(quorum))
     throw new UsageError(`a quorum system must be ${QUORUM_FORMS}, not ${JSON.stringify(quorum)}`);
-  return { replace: newcomers('replace'), add: newcomers('add'), remove: listed('remove').map(idOf), quorum };
+  return {
+    replace: newcomers('replace'),
+    add: newcomers('add'),
+    remove: listed('remove').map(parseAcceptorId),
+    quorum,
+  };
 }
 
-function newcomerOf(given: string): Newcomer {
+function parseNewcomer(given: string): Newcomer {
   const [id = '', ...rest] = given.split('=');
   const address = rest.length === 0 ? undefined : rest.join('=');
   if (address !== undefined && (parseHostPort(address)?.port ?? 0) === 0)
     throw new UsageError(`the address of acceptor ${id} must be HOST:PORT, not ${JSON.stringify(address)}`);
-  return { acceptor: idOf(id), address };
+  return { acceptor: parseAcceptorId(id), address };
 }
 
-function idOf(given: string): number {
+function parseAcceptorId(given: string): number {
   return parseNumber(given, 'the id of an acceptor', 1, 65_535);
 }
 
@@ -261,10 +266,10 @@ async function agree(
     throw new SynodError('FAILED_PRECONDITION', `${stops.text} Repair that first, or give --force`);
   if (yes !== true) await requireYes(io);
   io.changing?.();
-  const tell = seldom(io.err);
+  const printWaiting = throttle(io.err);
   const linesOf = progressLines();
   const onWaiting: OnProgress = ({ members }) => {
-    tell(`waiting for the change before: ${linesOf(members, performance.now()).map(showLine).join('\n')}`);
+    printWaiting(`waiting for the change before: ${linesOf(members, performance.now()).map(showLine).join('\n')}`);
   };
   return acceptors.change(plan, onWaiting, () => {
     io.err(agreeingText(plan));
@@ -272,12 +277,12 @@ async function agree(
 }
 
 /** Returns a progress callback that prints each stage once, and the state of the copying whenever it changes. */
-function teller(chosen: Configuration, { data }: ChangeFlags, context: Context): OnProgress {
+function progressPrinter(chosen: Configuration, { data }: ChangeFlags, context: Context): OnProgress {
   const { io, print, endpoints } = context;
   const { number } = chosen;
   const own = localClusters().find(({ portBase }) => portBase === endpoints.portBase);
   const local = endpoints.portBase === undefined ? undefined : { data: data ?? own?.data };
-  const printProgress = createOutput(context, { ...io, out: seldom(io.out) }).print;
+  const printProgress = createOutput(context, { ...io, out: throttle(io.out) }).print;
   const linesOf = progressLines();
   let isClosed = false;
   print({ stage: 'agreed', number, configuration: chosen }, () => `agreed   configuration ${number} (${chosen.id})`);
@@ -296,10 +301,10 @@ function teller(chosen: Configuration, { data }: ChangeFlags, context: Context):
 }
 
 /** Wraps `print` so that it drops a line that repeats the previous one, or follows it within `PROGRESS_MS`. */
-function seldom(print: (line: string) => void): (line: string) => void {
+function throttle(print: (line: string) => void): (line: string) => void {
   let last = { line: '', at: -Infinity };
   return (line) => {
-    if (line === last.line || performance.now() - last.at < TELL_MS) return;
+    if (line === last.line || performance.now() - last.at < PROGRESS_MS) return;
     last = { line, at: performance.now() };
     print(line);
   };

@@ -10,7 +10,7 @@ import type { Place } from '../../../shared/ops/endpoints.ts';
 import { ageText } from '../../../shared/ops/text.ts';
 
 /** The answer of one proposer, or why there is none. */
-export interface Told {
+export interface ProposerAnswer {
   readonly proposer: number;
   readonly records: readonly ProposalRecord[];
   readonly last: HistoryResponse | undefined;
@@ -26,19 +26,19 @@ export async function askAll(
   request: HistoryRequest,
   recordsMax: number,
   counts: (record: ProposalRecord) => boolean,
-): Promise<Told[]> {
+): Promise<ProposerAnswer[]> {
   const { endpoints } = context;
   endpoints.reachable('proposer');
-  const told = await Promise.all(
+  const answers = await Promise.all(
     endpoints.of('proposer').map((place) => askOne(context, place, request, recordsMax, counts)),
   );
-  const failed = told.find(({ error }) => error !== undefined);
-  if (told.every(({ last }) => last === undefined) && failed !== undefined) throw failed.error;
+  const failed = answers.find(({ error }) => error !== undefined);
+  if (answers.every(({ last }) => last === undefined) && failed !== undefined) throw failed.error;
   // The same process may be listed under two addresses; keep only its first answer.
-  const processes = told.map(({ proposer, last }) =>
+  const processes = answers.map(({ proposer, last }) =>
     last === undefined ? '' : `${proposer} ${String(last.header?.incarnation)}`,
   );
-  return told.filter(({ last }, at) => last === undefined || processes.indexOf(processes[at] ?? '') === at);
+  return answers.filter(({ last }, at) => last === undefined || processes.indexOf(processes[at] ?? '') === at);
 }
 
 async function askOne(
@@ -47,7 +47,7 @@ async function askOne(
   request: HistoryRequest,
   recordsMax: number,
   counts: (record: ProposalRecord) => boolean,
-): Promise<Told & { readonly error?: unknown }> {
+): Promise<ProposerAnswer & { readonly error?: unknown }> {
   if (!listening) return { proposer: id, records: [], last: undefined, trouble: 'nothing listens there' };
   const { timeoutMs } = context;
   const records: ProposalRecord[] = [];
@@ -69,7 +69,7 @@ async function askOne(
 }
 
 /** Describes how many records a proposer has and how long it has been up, or why it did not answer. */
-export function keptText({ proposer, last, trouble }: Told): string {
+export function describeRecords({ proposer, last, trouble }: ProposerAnswer): string {
   if (last === undefined) return `without proposer ${proposer}: ${trouble ?? ''}`;
   const all = ['no proposal: none has', 'the one proposal that'][last.ended] ?? `all ${last.ended} proposals that`;
   const some = `the last ${last.kept} of ${last.ended} proposals that`;

@@ -19,8 +19,8 @@ import type { Place } from '../../../shared/ops/endpoints.ts';
 import { showLine, showName, timeText, countText } from '../../../shared/ops/text.ts';
 import { gather } from '../../../shared/ops/gather.ts';
 import { ballotText } from '../../../shared/ops/log-rows.ts';
-import { keptText } from './history-ask.ts';
-import type { Told } from './history-ask.ts';
+import { describeRecords } from './history-ask.ts';
+import type { ProposerAnswer } from './history-ask.ts';
 import { historyJson } from './history-rows.ts';
 import type { HistoryRow } from './history-rows.ts';
 import type { Sending } from '../../../shared/ops/history.ts';
@@ -65,26 +65,30 @@ export async function explain(
   id: ProposalIdPrefix,
   row: HistoryRow | undefined,
   givenLog: string | undefined,
-  told: readonly Told[],
+  answers: readonly ProposerAnswer[],
   context: Context,
 ): Promise<number> {
   const log = row?.log ?? givenLog;
-  if (log === undefined) throw notFound(id, told, 'with --log L the learners are searched, too');
+  if (log === undefined) throw notFound(id, answers, 'with --log L the learners are searched, too');
   const learners = await askLearners(log, row ?? id, row?.best.slot ?? null, context);
   const slot = row?.best.slot ?? learners.flatMap(({ found }) => found.map((each) => each.slot))[0] ?? null;
   if (row === undefined && slot === null)
-    throw notFound(id, told, learners.map((each) => learnerText(each, null)).join('; ') || 'no learner was searched');
+    throw notFound(
+      id,
+      answers,
+      learners.map((each) => learnerText(each, null)).join('; ') || 'no learner was searched',
+    );
   const acceptors = await askAcceptors(log, context);
   const shown = row?.id ?? idText(id);
   const proposal = row === undefined ? null : historyJson(row);
-  const proposers = told.map(({ proposer, trouble }) => ({ proposer, trouble: trouble ?? null }));
+  const proposers = answers.map(({ proposer, trouble }) => ({ proposer, trouble: trouble ?? null }));
   context.print({ id: shown, log, slot, proposal, proposers, learners, acceptors }, () => {
     const atProposers =
       row === undefined
-        ? ['no proposer remembers it any more:', ...told.map(keptText)]
+        ? ['no proposer remembers it any more:', ...answers.map(describeRecords)]
         : [
             ...row.sendings.map((each) => sendingText(each, row.protocol)),
-            ...told.filter(({ last }) => last === undefined).map(keptText),
+            ...answers.filter(({ last }) => last === undefined).map(describeRecords),
           ];
     return [
       `proposal ${shown} in log ${showName(log)}${row === undefined ? '' : `, ${kindText(row)}`}`,
@@ -101,8 +105,8 @@ export async function explain(
  * The outcome of this error is unknown, because not finding a proposal proves nothing: its slot may be trimmed, not
  * scanned or not applied yet, and it may still be chosen.
  */
-function notFound(id: ProposalIdPrefix, told: readonly Told[], more: string): ClientError {
-  const who = told.map(keptText).join('; ');
+function notFound(id: ProposalIdPrefix, answers: readonly ProposerAnswer[], more: string): ClientError {
+  const who = answers.map(describeRecords).join('; ');
   const message = `nobody knows proposal ${idText(id)} any more: ${who}; ${more}`;
   return new ClientError('NOT_FOUND', message, 'unknown');
 }
@@ -199,7 +203,7 @@ async function searchLearner(
   while (next < start + SEARCHED_MAX) {
     const page = await read(next, PAGE);
     const before = found.length;
-    for (const entry of page.entries.map(readEntry)) if (isIt(entry, id)) found.push(foundAt(entry));
+    for (const entry of page.entries.map(readEntry)) if (matches(entry, id)) found.push(foundAt(entry));
     ({ applied } = page);
     const isEnd = page.next >= page.applied || page.next <= next;
     next = Math.max(next, page.next);
@@ -209,7 +213,7 @@ async function searchLearner(
   return { learner: place.id, found, applied, from: start, to: next, droppedBelow, trouble: null };
 }
 
-function isIt(entry: Entry, { client, session, sequence }: ProposalIdPrefix): boolean {
+function matches(entry: Entry, { client, session, sequence }: ProposalIdPrefix): boolean {
   if (!entry.client.startsWith(client)) return false;
   if (session === undefined || (session === 0 && sequence === 0))
     return entry.kind === 'decree' || entry.kind === 'session';

@@ -18,8 +18,8 @@ import { ROLES } from '../../../shared/ops/endpoints.ts';
 import { withOwnIds } from '../../../shared/ops/gather.ts';
 import { refusalOf } from '../../../shared/ops/history.ts';
 import { showLine, readName } from '../../../shared/ops/text.ts';
-import { askAll, keptText } from './history-ask.ts';
-import type { Told } from './history-ask.ts';
+import { askAll, describeRecords } from './history-ask.ts';
+import type { ProposerAnswer } from './history-ask.ts';
 import { explain } from './history-explain.ts';
 import { HISTORY_HEAD, historyCells, historyJson, historyRows, isOpened, protocolOf } from './history-rows.ts';
 import type { HistoryRow } from './history-rows.ts';
@@ -57,22 +57,22 @@ export const historyCommand = clusterCommand({
       throw new UsageError('--slot needs --log: every log has such a slot');
     const log = options.log === undefined ? undefined : logName(options.log);
 
-    const request = requestOf({ log, slot, id });
+    const request = buildRequest({ log, slot, id });
     const all = options.all ?? id !== undefined;
     const context = await withOwnIds(given, id === undefined ? ['proposer'] : ROLES);
     // Fetch twice the limit, because a forwarded proposal has two records.
-    const told = await askAll(
+    const answers = await askAll(
       context,
       request,
       id === undefined ? 2 * limit : LIMIT_MAX,
       (record) => all || !isOpened(record),
     );
-    const rows = historyRows(told).filter((row) => id === undefined || row.client.startsWith(id.client));
-    if (id !== undefined) return explain(id, oneOf(rows, id), log, told, context);
+    const rows = historyRows(answers).filter((row) => id === undefined || row.client.startsWith(id.client));
+    if (id !== undefined) return explain(id, findProposal(rows, id), log, answers, context);
     // Show failed session openings even without `--all`: if there is no quorum, a client's first proposal fails at that
     // step, and leaves no other record.
     const shown = rows.filter(({ kind, best }) => all || kind !== 'session' || best.code !== null);
-    print(shown.slice(-limit), told, context, noneText(log, slot, rows.length > 0));
+    print(shown.slice(-limit), answers, context, noneText(log, slot, rows.length > 0));
     return OK;
   },
 });
@@ -98,7 +98,7 @@ function readId(given: string): ProposalIdPrefix {
   );
 }
 
-function requestOf(wanted: {
+function buildRequest(wanted: {
   readonly log: string | undefined;
   readonly slot: number | undefined;
   readonly id: ProposalIdPrefix | undefined;
@@ -121,7 +121,7 @@ function requestOf(wanted: {
 }
 
 /** Returns the proposal that an abbreviated id names. Throws UsageError if several match. */
-function oneOf(rows: readonly HistoryRow[], id: ProposalIdPrefix): HistoryRow | undefined {
+function findProposal(rows: readonly HistoryRow[], id: ProposalIdPrefix): HistoryRow | undefined {
   const others = rows.filter((row) => row.kind !== 'session');
   const exact = others.filter((row) => id.session !== undefined || row.kind === 'decree');
   const fitting = [exact, others, rows].find((some) => some.length > 0) ?? [];
@@ -132,9 +132,14 @@ function oneOf(rows: readonly HistoryRow[], id: ProposalIdPrefix): HistoryRow | 
   );
 }
 
-function print(rows: readonly HistoryRow[], told: readonly Told[], context: Context, ifNone: string): void {
-  const counts = sumCounts(told);
-  const proposers = told.map(({ proposer, last, trouble }) =>
+function print(
+  rows: readonly HistoryRow[],
+  answers: readonly ProposerAnswer[],
+  context: Context,
+  ifNone: string,
+): void {
+  const counts = sumCounts(answers);
+  const proposers = answers.map(({ proposer, last, trouble }) =>
     last === undefined
       ? { proposer, trouble }
       : { proposer, ended: last.ended, kept: last.kept, keptMax: last.keptMax, uptimeMs: last.uptimeMs },
@@ -145,10 +150,10 @@ function print(rows: readonly HistoryRow[], told: readonly Told[], context: Cont
       HISTORY_HEAD,
       rows.map((row) => ({ cells: historyCells(row) })),
     );
-    const noCounts = told.some(({ last }) => last === undefined)
+    const noCounts = answers.some(({ last }) => last === undefined)
       ? 'none from the proposers that reported'
       : 'nothing yet';
-    const totals = [...(counts.length === 0 ? [noCounts] : counts.map(countText)), ...told.map(keptText)];
+    const totals = [...(counts.length === 0 ? [noCounts] : counts.map(countText)), ...answers.map(describeRecords)];
     return [
       ...(rows.length === 0 ? [ifNone] : sheet.lines),
       '',
@@ -168,9 +173,9 @@ interface CountRow {
 }
 
 /** Adds up the counts of all proposers. Successes come first, then the most frequent failures. */
-function sumCounts(told: readonly Told[]): CountRow[] {
+function sumCounts(answers: readonly ProposerAnswer[]): CountRow[] {
   const sums = new Map<string, CountRow>();
-  for (const each of told.flatMap(({ last }) => last?.counts ?? [])) {
+  for (const each of answers.flatMap(({ last }) => last?.counts ?? [])) {
     const row = countRow(each);
     const key = [row.protocol, row.end, row.code, row.outcome].join();
     const known = sums.get(key);

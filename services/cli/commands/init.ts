@@ -105,7 +105,7 @@ export const initCommand = command({
       throw new UsageError(
         'name either hosts, or the members of each role with --acceptors, --proposers and --learners; --secret takes neither hosts nor a witness',
       );
-    const site = await siteOf(options, io);
+    const site = await openSite(options, io);
     const given = options.cluster ?? (options.secret === undefined ? undefined : io.env['SYNOD_CLUSTER']);
     // Docker Compose passes an unset variable as an empty string.
     const record = chooseRecord(site, { name: options.name, cluster: given === '' ? undefined : given });
@@ -120,7 +120,7 @@ export const initCommand = command({
     const hasTls = site.holders.length > 0;
     if (hasTls && options.certificates === 'made') await certifySite(site, record, say);
     if (!hasTls) say('All members are on loopback, so they get a secret, and no certificates.');
-    const operator = hasTls ? await operatorOf(site, say, io.signal) : undefined;
+    const operator = hasTls ? await waitForOperator(site, say, io.signal) : undefined;
     const idForm = operator && idFormOf(operator, cluster);
     const secret = await site.publish({
       SYNOD_CLUSTER: cluster,
@@ -166,7 +166,7 @@ function learnerWarnings(site: Site): string[] {
   return [`Warning: ${fewLearnersText(quorum, learners)}`];
 }
 
-async function siteOf(options: FlagsOf<typeof INIT_SYNTAX>, { env }: Io): Promise<Site> {
+async function openSite(options: FlagsOf<typeof INIT_SYNTAX>, { env }: Io): Promise<Site> {
   const { dir = '', secret = '', restored } = options;
   if ((dir === '') === (secret === ''))
     throw new UsageError('give either --dir DIR, the folder for the record and the keys, or on Kubernetes --secret');
@@ -188,16 +188,16 @@ async function siteOf(options: FlagsOf<typeof INIT_SYNTAX>, { env }: Io): Promis
   return Secrets.open({ ...common, api: apiOf(env), namespace, record: secret, acceptors });
 }
 
-async function operatorOf(site: Site, say: (line: string) => void, signal: AbortSignal): Promise<Files> {
-  for (let isSaid = false; ; isSaid = true) {
+async function waitForOperator(site: Site, say: (line: string) => void, signal: AbortSignal): Promise<Files> {
+  for (let hasPrinted = false; ; hasPrinted = true) {
     const files = await site.read(OPERATOR);
     if (['ca.crt', 'tls.crt', 'tls.key'].every((file) => file in files)) return files;
-    if (!isSaid) say(`Waiting for ca.crt, tls.crt and tls.key of an operator in ${site.where(OPERATOR)} …`);
+    if (!hasPrinted) say(`Waiting for ca.crt, tls.crt and tls.key of an operator in ${site.where(OPERATOR)} …`);
     await sleep(DEFAULT_TIMING.tickMs, undefined, { signal });
   }
 }
 
-function scratchFolder(): string {
+function makeTemporaryDirectory(): string {
   try {
     return mkdtempSync(join(tmpdir(), 'synod-init-'));
   } catch (error) {
@@ -213,14 +213,14 @@ function scratchFolder(): string {
  */
 async function withFiles(files: Files | undefined, use: (tls: TlsFiles | undefined) => Promise<void>): Promise<void> {
   if (files === undefined) return use(undefined);
-  const folder = scratchFolder();
+  const directory = makeTemporaryDirectory();
   const put = (name: string): string => {
-    writeFileSync(join(folder, name), files[name] ?? '', { mode: 0o600 });
-    return join(folder, name);
+    writeFileSync(join(directory, name), files[name] ?? '', { mode: 0o600 });
+    return join(directory, name);
   };
   try {
     await use({ ca: put('ca.crt'), cert: put('tls.crt'), key: put('tls.key') });
   } finally {
-    rmSync(folder, { recursive: true, force: true });
+    rmSync(directory, { recursive: true, force: true });
   }
 }

@@ -61,9 +61,9 @@ export const journalCommands = group('journal', "Inspect an acceptor's journal f
   }),
 ]);
 
-export async function verify(folder: string, output: Output): Promise<number> {
-  const disk = open(folder);
-  return eachJournal(disk, folder, output, (number) => verifyOne(disk, number, folder, output));
+export async function verify(directory: string, output: Output): Promise<number> {
+  const disk = open(directory);
+  return eachJournal(disk, directory, output, (number) => verifyOne(disk, number, directory, output));
 }
 
 /**
@@ -72,7 +72,7 @@ export async function verify(folder: string, output: Output): Promise<number> {
  */
 async function eachJournal(
   disk: Disk,
-  folder: string,
+  directory: string,
   { io, print }: Output,
   run: (number: number) => Promise<number>,
 ): Promise<number> {
@@ -87,18 +87,18 @@ async function eachJournal(
   const needed = newest === undefined ? [] : (state?.journals ?? []).map(({ number }) => number);
   const lost = needed.find((number) => !found.includes(number));
   if (lost !== undefined) {
-    io.err(`synodctl: ${folder}: the journal of configuration ${lost} is missing. ${REPLACE_DISK}`);
+    io.err(`synodctl: ${directory}: the journal of configuration ${lost} is missing. ${REPLACE_DISK}`);
     return EXIT.damaged;
   }
   if (found.length === 0 && all.length > 0) return EXIT.ok;
   if (found.length === 0 && newest !== undefined)
     throw new SynodError(
       'NOT_FOUND',
-      `${folder} belongs to a spare, which knows configuration ${newest} and has no journal`,
+      `${directory} belongs to a spare, which knows configuration ${newest} and has no journal`,
     );
   const diskIdentity = found.length === 0 ? await readDiskIdentity(disk) : undefined;
   if (diskIdentity?.role === 'acceptor' && diskIdentity.begun) {
-    io.err(`synodctl: ${folder}: ${lostJournalError().message}`);
+    io.err(`synodctl: ${directory}: ${lostJournalError().message}`);
     return EXIT.damaged;
   }
   let code: number = EXIT.ok;
@@ -146,19 +146,21 @@ async function withoutReserved(disk: Disk, state: ConfigurationState | undefined
   return all.slice(0, -1);
 }
 
-async function verifyOne(disk: Disk, configuration: number, folder: string, { io, print }: Output): Promise<number> {
-  const read = withNamesInFolder(await verifyJournal(partOf(disk, configuration)), configuration);
+async function verifyOne(disk: Disk, configuration: number, directory: string, { io, print }: Output): Promise<number> {
+  const read = withNamesInDirectory(await verifyJournal(partOf(disk, configuration)), configuration);
   // If the journal is too damaged to name its owner, take the owner from the disk's identity file.
   const report = read.identity === undefined ? { ...read, identity: await identityOnDisk(disk) } : read;
-  if (report.verdict.kind === 'new') await refuseEmpty(disk, folder);
+  if (report.verdict.kind === 'new') await refuseEmpty(disk, directory);
   const damage = report.verdict.kind === 'refused' ? undefined : await damageBeside(disk, configuration, read.identity);
-  print({ folder, configuration, ...report, damage }, () => reportLines(folder, report, damage !== undefined));
-  if (damage === undefined) return exitOf(report.verdict, configuration, folder, io);
-  io.err(`synodctl: ${folder}: ${damage}`);
+  print({ folder: directory, configuration, ...report, damage }, () =>
+    reportLines(directory, report, damage !== undefined),
+  );
+  if (damage === undefined) return exitOf(report.verdict, configuration, directory, io);
+  io.err(`synodctl: ${directory}: ${damage}`);
   return EXIT.damaged;
 }
 
-function withNamesInFolder(report: JournalReport, configuration: number): JournalReport {
+function withNamesInDirectory(report: JournalReport, configuration: number): JournalReport {
   const { verdict, segments } = report;
   const named = (name: string): string => withFileNames(name, configuration);
   return {
@@ -205,24 +207,26 @@ async function tookPart(part: Disk): Promise<boolean> {
   return isProven;
 }
 
-export async function dump(folder: string, output: Output): Promise<number> {
+export async function dump(directory: string, output: Output): Promise<number> {
   const { io, print } = output;
-  const disk = open(folder);
-  return eachJournal(disk, folder, output, async (configuration) => {
+  const disk = open(directory);
+  return eachJournal(disk, directory, output, async (configuration) => {
     const report = await dumpJournal(partOf(disk, configuration), (item) => {
       print({ configuration, ...jsonItem(item) }, () => showLine(itemLine(item)));
     });
-    if (report.verdict.kind === 'new') await refuseEmpty(disk, folder);
+    if (report.verdict.kind === 'new') await refuseEmpty(disk, directory);
     if (report.isBeingWritten === true) io.err(STILL_WRITING);
-    return exitOf(report.verdict, configuration, folder, io);
+    return exitOf(report.verdict, configuration, directory, io);
   });
 }
 
-function open(folder: string): Disk {
-  if (!existsSync(folder) || !statSync(folder).isDirectory())
-    throw new UsageError(`${folder} is not a folder: give the data directory of an acceptor, such as data/acceptor-1`);
-  const inner = join(folder, 'journal');
-  return readFolder(existsSync(join(inner, 'identity.json')) ? inner : folder);
+function open(directory: string): Disk {
+  if (!existsSync(directory) || !statSync(directory).isDirectory())
+    throw new UsageError(
+      `${directory} is not a folder: give the data directory of an acceptor, such as data/acceptor-1`,
+    );
+  const inner = join(directory, 'journal');
+  return readFolder(existsSync(join(inner, 'identity.json')) ? inner : directory);
 }
 
 async function identityOnDisk(disk: Disk): Promise<JournalReport['identity']> {
@@ -234,23 +238,23 @@ function identityOf({ cluster, id, disk }: DiskIdentity): JournalIdentity {
   return { cluster, acceptor: id, disk };
 }
 
-async function refuseEmpty(disk: Disk, folder: string): Promise<never> {
+async function refuseEmpty(disk: Disk, directory: string): Promise<never> {
   const diskIdentity = await readDiskIdentity(disk);
   throw new SynodError(
     'NOT_FOUND',
     diskIdentity === undefined
-      ? `${folder} holds no journal: give the data directory of an acceptor, such as data/acceptor-1`
-      : `${folder} belongs to an acceptor whose journal has not begun`,
+      ? `${directory} holds no journal: give the data directory of an acceptor, such as data/acceptor-1`
+      : `${directory} belongs to an acceptor whose journal has not begun`,
   );
 }
 
-function exitOf(verdict: Verdict, configuration: number, folder: string, io: Io): number {
+function exitOf(verdict: Verdict, configuration: number, directory: string, io: Io): number {
   if (verdict.kind !== 'refused') return EXIT.ok;
-  io.err(`synodctl: ${folder}: ${withFileNames(refusalError(verdict).message, configuration)}`);
+  io.err(`synodctl: ${directory}: ${withFileNames(refusalError(verdict).message, configuration)}`);
   return EXIT.damaged;
 }
 
-function reportLines(folder: string, report: JournalReport, isDamagedBeside: boolean): string[] {
+function reportLines(directory: string, report: JournalReport, isDamagedBeside: boolean): string[] {
   const { identity, verdict, segments, records, entries, first, newest } = report;
   const owner =
     identity === undefined
@@ -264,7 +268,7 @@ function reportLines(folder: string, report: JournalReport, isDamagedBeside: boo
     each.hasHead ? 'yes' : 'no',
   ]);
   return [
-    `${folder}: ${owner}`,
+    `${directory}: ${owner}`,
     `${records} records with ${entries} entries, positions ${first} to ${newest}`,
     ...(rows.length === 0 ? [] : table(['segment', 'first', 'used', 'size', 'head'], rows)),
     ...(report.isBeingWritten === true ? [STILL_WRITING] : []),

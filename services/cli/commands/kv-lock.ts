@@ -52,7 +52,7 @@ export const lockCommand = storeCommand({
       what: `the lock ${name}`,
       why: `somebody else holds the lock ${name}`,
     };
-    return holding(request, options, context, async ({ lease: held, key, token, revision }) => {
+    return withLock(request, options, context, async ({ lease: held, key, token, revision }) => {
       const [program, ...args] = command;
       if (program !== undefined) {
         // SYNOD_LOCK_TOKEN can be compared with the tokens of the TypeScript client, and ETCD_LOCK_REV with those of etcdctl.
@@ -64,7 +64,7 @@ export const lockCommand = storeCommand({
         throw new LostError(`${lostText(request.what, held)}. ${after}`);
       }
       print({ ...jsonKey(key), token, revision }, () => `${name} is locked by ${showKey(key)}, until Ctrl-C`);
-      return untilEnd(request.what, held, io);
+      return holdUntilInterrupted(request.what, held, io);
     });
   },
 });
@@ -98,9 +98,9 @@ export const electCommand = storeCommand({
     }
     const value = readBytes(text, form);
     const request = { name: election, value, what: `the lead of ${name}`, why: `somebody else leads ${name}` };
-    return holding(request, options, context, ({ lease, key }) => {
+    return withLock(request, options, context, ({ lease, key }) => {
       printLeader(key, value, ', until Ctrl-C');
-      return untilEnd(request.what, lease, io);
+      return holdUntilInterrupted(request.what, lease, io);
     });
   },
 });
@@ -108,7 +108,7 @@ export const electCommand = storeCommand({
 /** After the wait for a lock has timed out, the time limit for looking up the key that blocks it, in milliseconds. */
 const STRAY_MS = 1_000;
 
-interface Wanted {
+interface LockRequest {
   readonly name: Uint8Array;
   readonly value: Uint8Array;
   /**
@@ -124,8 +124,8 @@ interface Wanted {
  * Waits for the lock, calls `run`, and releases the lock. Ctrl-C waits for the release, so that the next in line can
  * take over at once.
  */
-async function holding(
-  { name, value, what, why }: Wanted,
+async function withLock(
+  { name, value, what, why }: LockRequest,
   { ttl, timeout }: { readonly ttl: number; readonly timeout?: number },
   { io, place }: StoreContext,
   run: (acquired: Acquired) => Promise<number>,
@@ -169,7 +169,7 @@ function lostText(what: string, { lost }: Pick<HeldLease, 'lost'>): string {
 }
 
 /** Resolves on Ctrl-C, and rejects if the lease is lost first. */
-function untilEnd(what: string, { lost }: HeldLease, { signal }: Io): Promise<number> {
+function holdUntilInterrupted(what: string, { lost }: HeldLease, { signal }: Io): Promise<number> {
   return new Promise((resolve, reject) => {
     const end = (): void => {
       if (signal.aborted) resolve(OK);

@@ -70,7 +70,7 @@ interface Plan extends Counts {
   readonly revision: number;
 }
 
-const HINDRANCES: Readonly<Record<WriteFailure, string>> = {
+const FAILURE_TEXTS: Readonly<Record<WriteFailure, string>> = {
   changed: 'it changed after it was shown',
   'lease-ended': 'its lease ended after it was shown',
   'too-large': 'it is too large for a write with a condition: use synodctl kv put',
@@ -89,8 +89,8 @@ export const undoCommand = storeCommand({
   takes: UNDO_FLAGS,
   async run(_args, options, context) {
     const { io, print, place } = context;
-    const span = spanIn(options);
-    const source = sourceIn(options);
+    const span = parseSpan(options);
+    const source = parseSource(options);
     const spool = await Spool.open();
     return withStore(place, async (client) => {
       const look = RangeRequest.create({ key: span.key, countOnly: true });
@@ -117,7 +117,7 @@ export const undoCommand = storeCommand({
         return withKeysOfBackup({ where, point, span, storeId: (await header()).clusterId }, options, context, show);
       };
       const plan = await showFrom();
-      print({ stage: 'planned', ...plan }, () => summaryOf(plan));
+      print({ stage: 'planned', ...plan }, () => summarize(plan));
       if (writesIn(plan) === 0 || options.dryRun === true) return OK;
       if (options.yes !== true) await requireYes(io);
       return writeAll(client, spool, plan, options.revision !== undefined, context);
@@ -125,7 +125,7 @@ export const undoCommand = storeCommand({
   },
 });
 
-function sourceIn(options: UndoFlags): Source {
+function parseSource(options: UndoFlags): Source {
   const { to, revision, from: where } = options;
   if (where === undefined && (options.store ?? options.keyFile ?? options.scratch ?? options.otherStore) !== undefined)
     throw new UsageError(
@@ -143,7 +143,7 @@ function parsePoint(given: string): Exclude<Point, 'newest'> {
   return /^\d+$/.test(given) ? { revision: parseNumber(given, '--to', 1) } : { time: pointInTime('--to')(given) };
 }
 
-function spanIn({ prefix, revision, ...flags }: UndoFlags): Span {
+function parseSpan({ prefix, revision, ...flags }: UndoFlags): Span {
   const all = flags.all ?? (revision !== undefined && prefix === undefined);
   if (all && prefix !== undefined) throw new UsageError('--prefix or --all, not both');
   const key = readKey(prefix ?? '');
@@ -181,7 +181,7 @@ function jsonStep({ type, key, past, present, hasLeaseEnded }: Step): object {
   return { type, ...jsonKey(key), lease: lease === 0n ? null : leaseText(lease), leaseEnded: hasLeaseEnded };
 }
 
-function summaryOf(counts: Counts): string[] {
+function summarize(counts: Counts): string[] {
   const { create, change, delete: deleted, skip, keep } = counts;
   const skipped = `${countText(skip, 'key')} skipped, whose lease has ended; --without-lease brings such keys back for good`;
   return [
@@ -209,7 +209,7 @@ async function writeAll(
         }
         const { key, hindrance: reason } = result;
         tally.left++;
-        print({ type: 'left', ...jsonKey(key), reason }, () => `left\t${showKey(key)}\t(${HINDRANCES[reason]})`);
+        print({ type: 'left', ...jsonKey(key), reason }, () => `left\t${showKey(key)}\t(${FAILURE_TEXTS[reason]})`);
       }
   }).catch((error: unknown) => {
     const code = exitCodeOf(error);

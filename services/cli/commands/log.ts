@@ -47,7 +47,7 @@ export const logCommand = clusterCommand({
     return withClient(context, ['learner'], async (client) => {
       const read: Read = (range) =>
         client.read(options.log, { linearizable: !isLocal, all: options.all ?? false, ...range });
-      if (tail !== undefined) ({ from, end } = await lastOf(tail, read, isLocal));
+      if (tail !== undefined) ({ from, end } = await findTail(tail, read, isLocal));
       for (;;) {
         const page = await read({
           from,
@@ -78,7 +78,7 @@ type Read = (range: ReadOptions) => Promise<Page>;
  * Finds the range of slots that holds the last `count` entries. Some slots are not shown, such as no-ops, so this reads
  * backwards in spans that double.
  */
-async function lastOf(count: number, read: Read, isLocal: boolean): Promise<{ from: number; end: number }> {
+async function findTail(count: number, read: Read, isLocal: boolean): Promise<{ from: number; end: number }> {
   const any = await read({ limit: 1, all: true });
   // Read again from the end: if the log is stopped at the first learner, the client moves on to another. If it is
   // stopped at all of them, the caller's last read reports that.
@@ -115,7 +115,7 @@ export const subscribeCommand = clusterCommand({
       const from = given ?? (await nextSlot(client, options.log, signal));
       if (given === undefined && from > 0)
         context.io.err(`waiting for values from slot ${from} on; --from 0 shows earlier ones`);
-      else void sayIfNew(client, options.log, context);
+      else void warnIfEmpty(client, options.log, context);
       const onWaiting = ({ message }: ClientError): void => {
         context.io.err(showLine(`still trying: ${message}`));
       };
@@ -145,7 +145,7 @@ async function nextSlot(client: SynodClient, log: string, signal: AbortSignal): 
  * Prints a notice if the log is empty. The subscription would wait silently for the first value, although the name may
  * be mistyped.
  */
-async function sayIfNew(client: SynodClient, log: string, { io }: Context): Promise<void> {
+async function warnIfEmpty(client: SynodClient, log: string, { io }: Context): Promise<void> {
   // Ignore errors here; the subscription reports them.
   const { end } = await client.end(log).catch(() => ({ end: undefined }));
   if (end === 0) io.err(`there is no log ${JSON.stringify(log)} yet: waiting for its first value`);

@@ -82,13 +82,13 @@ export async function proposeMany(
   });
   // If the stream failed while it was idle, no value was refused, and only the next write has reported the error.
   if (stopped instanceof ClientError) printer.error ??= stopped;
-  const failure = failureOf(printer, stopped);
+  const failure = combineFailures(printer, stopped);
   if (failure !== undefined) throw failure;
   return OK;
 }
 
 /** Returns one error that covers all values that were not chosen, or undefined if all were chosen. */
-function failureOf(printer: Printer, stopped: Error | undefined): Error | undefined {
+function combineFailures(printer: Printer, stopped: Error | undefined): Error | undefined {
   const { chosen, unknown, error, count } = printer;
   if (error === undefined) {
     if (stopped === undefined) return undefined;
@@ -103,10 +103,10 @@ function failureOf(printer: Printer, stopped: Error | undefined): Error | undefi
   const next = last?.[1] === count ? last[0] : count + 1;
   const refused = printer.refused.filter(([from]) => from < next);
   const code = unknown.length > 0 ? EXIT.unknown : worseCode(EXIT.refused, exitCodeOf(error));
-  return new PartialError(summaryOf(printer, refused, next), code, { chosen, unknown, refused, next });
+  return new PartialError(summarize(printer, refused, next), code, { chosen, unknown, refused, next });
 }
 
-function summaryOf({ log, unit, chosen, unknown, error, unknownFrom }: Printer, refused: Ranges, next: number): string {
+function summarize({ log, unit, chosen, unknown, error, unknownFrom }: Printer, refused: Ranges, next: number): string {
   const show = `synodctl log --log ${shellName(log)} --from ${unknownFrom}`;
   return [
     `${messageOf(error)}. ${chosen} ${unit}s were chosen`,

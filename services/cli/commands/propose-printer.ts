@@ -64,22 +64,22 @@ export class Printer {
   }
 
   /** Remembers the stream, which knows the id of each proposal, and returns it. */
-  of(stream: ProposeStream): ProposeStream {
+  attach(stream: ProposeStream): ProposeStream {
     return (this.#stream = stream);
   }
 
   /** Returns the callback that prints the progress of proposals, if progress is wanted. */
-  telling(wanted: boolean): { onProgress: ((sequence: number, progress: Progress) => void) | undefined } {
+  progressCallback(wanted: boolean): { onProgress: ((sequence: number, progress: Progress) => void) | undefined } {
     const began = performance.now();
     if (!wanted) return { onProgress: undefined };
     return {
       onProgress: (sequence, progress) => {
-        this.#told(sequence, progress, performance.now() - began);
+        this.#printProgress(sequence, progress, performance.now() - began);
       },
     };
   }
 
-  #told(sequence: number, progress: Progress, ms: number): void {
+  #printProgress(sequence: number, progress: Progress, ms: number): void {
     // The result line of the proposal already says that it was chosen.
     if (progress.kind === 'chosen') return;
 
@@ -153,7 +153,7 @@ export class Printer {
         ...jsonValue(value, this.#base64),
       },
       () =>
-        `${showName(log)}  slot ${slot}  ballot ${ballot ?? '–'}  ${showValue(value, this.#base64)}${wayOf(where)}${note}`,
+        `${showName(log)}  slot ${slot}  ballot ${ballot ?? '–'}  ${showValue(value, this.#base64)}${describePath(where)}${note}`,
     );
   }
 
@@ -172,7 +172,7 @@ export class Printer {
 }
 
 /** For a Fast Paxos proposal, describes which path it took and in how many rounds. */
-function wayOf({ path, rounds }: Proposed): string {
+function describePath({ path, rounds }: Proposed): string {
   if (path === undefined) return '';
   return `  ${path}${rounds === undefined ? '' : `, ${countText(rounds, 'round')}`}`;
 }

@@ -5,7 +5,7 @@ import type { Context } from '../context.ts';
 import { UsageError } from '../../../shared/ops/usage.ts';
 import { showName } from '../../../shared/ops/text.ts';
 import { linesOf, linesOfFile } from '../../../shared/ops/values.ts';
-import { signalsHeard } from '../io.ts';
+import { pendingSignals } from '../io.ts';
 import { changeBy } from '../one-change.ts';
 import { NO_VALUES, proposeMany, readValue } from './propose-many.ts';
 import type { Given } from './propose-many.ts';
@@ -54,13 +54,13 @@ export const proposeCommand = clusterCommand({
     const given = await source(values, options.file, context);
     const { signal } = context.io;
     // The file may be a pipe whose writer was ended by Ctrl-C, so let that signal arrive before the values are used.
-    if (options.file !== undefined) await signalsHeard();
+    if (options.file !== undefined) await pendingSignals();
     context.io.changing?.();
     const isLoad = values.length === 0;
     const printer = new Printer(context, options.log, base64, isLoad ? 'line' : 'value', options.quiet);
-    const { onProgress } = printer.telling(options.progress ?? false);
+    const { onProgress } = printer.progressCallback(options.progress ?? false);
     const opener = (client: SynodClient) => (): ProposeStream =>
-      printer.of(
+      printer.attach(
         client.proposeStream(options.log, {
           onAnswer: printer.answered.bind(printer),
           timeoutMs: options.timeout === undefined && isLoad ? LOAD_MS : context.timeoutMs,

@@ -78,7 +78,7 @@ const save = storeCommand({
     // Resolve the path before saving. The save renames a new file over the old one, after which a name such as
     // /dev/stdout would still lead to the old file.
     const saved = await resolveTarget(path);
-    const bytes = await aloud(
+    const bytes = await reportInterruption(
       io,
       withStore(place, (client) => saveSnapshot(client, path, io.signal)),
     );
@@ -93,8 +93,8 @@ async function saveForEtcd(
   options: FlagsOf<typeof SAVE_SYNTAX>,
   { io, print, place }: StoreContext,
 ): Promise<number> {
-  const passwords = await copyOptionsOf(options, io, [place.user]);
-  const { bytes, facts } = await aloud(
+  const passwords = await readCopyOptions(options, io, [place.user]);
+  const { bytes, facts } = await reportInterruption(
     io,
     withStore(place, (client) => saveEtcdSnapshot(client, path, passwords, io.signal)),
   );
@@ -111,7 +111,7 @@ async function saveForEtcd(
  * Turns an interruption into an error with a message. Most commands end silently on Ctrl-C, but the log of a script
  * must show that the copy was not made.
  */
-async function aloud<T>({ signal }: Io, work: Promise<T>): Promise<T> {
+async function reportInterruption<T>({ signal }: Io, work: Promise<T>): Promise<T> {
   try {
     return await work;
   } catch (error) {
@@ -126,7 +126,7 @@ const restore = storeCommand({
   examples: ['synodctl snapshot restore store.snapshot'],
   takes: syntax(REPLACE_FLAGS, HASH_CHECK_FLAG).argument('<file>'),
   async run([path], options, context) {
-    const how = await copyOptionsOf(options, context.io, [context.place.user]);
+    const how = await readCopyOptions(options, context.io, [context.place.user]);
     const copied = await withSnapshot(
       path,
       (records) => withStore(context.place, (client) => copy(records, client, how, context)),
@@ -174,11 +174,11 @@ export const importCommand = command({
   ],
   takes: IMPORT_FLAGS,
   async run(_args, options, { io }) {
-    const source = sourceOf(options, io);
+    const source = parseSource(options, io);
     const switching = await parseSwitch(options);
     const { to, toUser, ...rest } = options;
     const target = await storeContextOf({ ...rest, ...(to === undefined ? {} : { endpoint: to }), user: toUser }, io);
-    const how = await copyOptionsOf(options, io, [source.user, target.place.user]);
+    const how = await readCopyOptions(options, io, [source.user, target.place.user]);
     const imported = withStore(source, (from) =>
       withStore(target.place, async (client) => {
         await requireOther(from, client);
@@ -193,7 +193,7 @@ export const importCommand = command({
           }
       }),
     );
-    return aloud(io, imported);
+    return reportInterruption(io, imported);
   },
 });
 
@@ -211,7 +211,7 @@ async function copyFrom(from: StoreClient, to: StoreClient, how: CopyOptions, co
   return copy(records(), to, how, context);
 }
 
-export async function copyOptionsOf(
+export async function readCopyOptions(
   { replace = false, rootPasswordFile }: { readonly replace?: boolean; readonly rootPasswordFile?: string },
   io: Io,
   logins: readonly StorePlace['user'][],
@@ -235,7 +235,7 @@ async function requireOther(from: StoreClient, to: StoreClient): Promise<void> {
     );
 }
 
-function sourceOf({ from, user, ...options }: FlagsOf<typeof IMPORT_FLAGS>, io: Io): StorePlace {
+function parseSource({ from, user, ...options }: FlagsOf<typeof IMPORT_FLAGS>, io: Io): StorePlace {
   if (from === undefined) throw new UsageError('--from HOST:PORT is needed: where the etcd is that is copied');
   const { fromTlsCa: ca, fromTlsCert: cert, fromTlsKey: key } = options;
   const files = {

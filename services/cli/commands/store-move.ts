@@ -68,7 +68,7 @@ async function waitUntilServed(
   context: Context,
 ): Promise<string[]> {
   const { signal, err } = context.io;
-  for (let said = ''; ;) {
+  for (let printed = ''; ;) {
     const learners = (await askLearners(context, cluster, signal)).filter(({ isOther }) => isOther !== true);
     // Use the newest list of members: while we wait, an operator may remove a learner that is down, or cancel the move.
     const newest = learners.reduce(
@@ -92,7 +92,7 @@ async function waitUntilServed(
     const done = holders.length - waits.length;
     if (!learners.some(({ group }) => group === from)) waits.push(`no learner of group ${from} answers`);
     const line = `${done} of ${holders.length} learners have caught up; ${waits.join('; ')}`;
-    if (line !== said) err(showLine((said = line)));
+    if (line !== printed) err(showLine((printed = line)));
     await sleep(DEFAULT_TIMING.roundMs, undefined, { signal });
   }
 }

@@ -68,7 +68,7 @@ export const traceCommand = clusterCommand({
       throw new UsageError('--json prints events; give it without --chart and --svg');
     if (value !== undefined && proposal !== undefined) throw new UsageError('give --propose or --id, not both');
     const log = options.log ?? (value === undefined ? undefined : 'default');
-    const addresses = await addressesOf(
+    const addresses = await reachableAddresses(
       await withOwnIds(await withPresentAcceptors(context, { standbys: true }), ROLES),
     );
     if (options.svg !== undefined) requireSvgFile(options.svg);
@@ -88,7 +88,7 @@ export const traceCommand = clusterCommand({
       idle: options.all ?? false,
       signal: stop.signal,
       onChange: (change) => {
-        sayChange(change, context);
+        warnIfLost(change, context);
       },
     });
     try {
@@ -120,7 +120,7 @@ export const traceCommand = clusterCommand({
  * Returns the addresses of the members that accept a connection, and warns about each of the others. Throws if none
  * does.
  */
-async function addressesOf(context: Context): Promise<string[]> {
+async function reachableAddresses(context: Context): Promise<string[]> {
   const { endpoints, io, timeoutMs } = context;
   const failures: unknown[] = [];
   for (const [role, error] of endpoints.notFound) io.err(showLine(`without the ${role}s: ${error.message}`));
@@ -145,7 +145,7 @@ async function addressesOf(context: Context): Promise<string[]> {
   return endpoints.reachable('acceptor');
 }
 
-function sayChange({ address, member, change, why }: TraceChange, { io }: Context): void {
+function warnIfLost({ address, member, change, why }: TraceChange, { io }: Context): void {
   if (change === 'lost')
     io.err(showLine(`${member === undefined ? address : memberName(member)} is not followed: ${why}`));
 }

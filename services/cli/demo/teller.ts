@@ -44,17 +44,17 @@ export class TerminalTeller implements Teller {
   }
 
   title({ en: text }: Text): void {
-    this.#say({ title: text }, ['', this.#paint('bold', text)]);
+    this.#emit({ title: text }, ['', this.#paint('bold', text)]);
   }
 
   /** Begins a scene, and announces what is about to happen in it. */
   scene({ en: text }: Text): void {
     const head = this.#paint('gray', this.#chart.head());
-    this.#say({ scene: text }, ['', ...wrap(`${++this.#scenes}. ${text}`, ''), '', head], readingMs(text));
+    this.#emit({ scene: text }, ['', ...wrap(`${++this.#scenes}. ${text}`, ''), '', head], readingMs(text));
   }
 
   say({ en: text }: Text): void {
-    this.#say({ text }, wrap(text, '   '), readingMs(text));
+    this.#emit({ text }, wrap(text, '   '), readingMs(text));
   }
 
   /** Prints a raw event, only with `--json`. Text output gets the events as chart rows, through `row`. */
@@ -76,7 +76,7 @@ export class TerminalTeller implements Teller {
       ...rest,
       ...wrap(`(${because})`, '     ').map((line) => this.#paint('gray', line)),
     ];
-    this.#say({ claim: text, holds, because }, lines, readingMs(text));
+    this.#emit({ claim: text, holds, because }, lines, readingMs(text));
   }
 
   /** Prints the conclusion. `stays` is true if the cluster keeps running, so that the user can still read the log. */
@@ -85,7 +85,7 @@ export class TerminalTeller implements Teller {
     this.#ended = true;
     const text = `All ${claims} statements match the recorded events (${ageText(ms)}).`;
     const more = `To see what remains: synodctl log --log ${log} --all`;
-    this.#say({ done: true, claims, log }, ['', text, ...(stays ? [more] : [])]);
+    this.#emit({ done: true, claims, log }, ['', text, ...(stays ? [more] : [])]);
   }
 
   /** Resolves once all queued lines are printed. */
@@ -93,7 +93,7 @@ export class TerminalTeller implements Teller {
     return this.#printed;
   }
 
-  #say(fields: object, lines: readonly string[], pauseMs = 0): void {
+  #emit(fields: object, lines: readonly string[], pauseMs = 0): void {
     const { json, demo } = this.#options;
     this.#print(json ? [JSON.stringify({ demo, ...fields })] : lines, pauseMs);
   }

@@ -46,36 +46,37 @@ interface Report extends Pick<Salvaged, 'revision' | 'saved' | 'skipped' | 'dama
 }
 
 export async function salvageStore(
-  folder: string,
+  directory: string,
   file: string,
   number: number,
   { io, print }: Output,
 ): Promise<number> {
   // Never overwrite a file: it may be the last good snapshot, with data that the salvaged one lacks.
   if (existsSync(file)) throw new UsageError(`${file} exists: give the name of a new file`);
-  if (resolve(file).startsWith(`${resolve(folder)}${sep}`))
+  if (resolve(file).startsWith(`${resolve(directory)}${sep}`))
     throw new UsageError(`${file} is in the learner's folder, which is not to change`);
   const undo = (parts: readonly string[]): string | undefined => {
     for (const part of parts) rmSync(part, { force: true });
     return existsSync(file) ? `the writing of ${file}` : undefined;
   };
-  if (io.apart !== undefined) return superviseChild(io.apart(), io, { directories: [folder], remedy: REMEDY, undo });
-  const lock = await lockLearnerDirectory(folder);
-  const report = await salvage(folder, storeLog(number), file, io).finally(() => lock.release());
+  if (io.runInChild !== undefined)
+    return superviseChild(io.runInChild(), io, { directories: [directory], remedy: REMEDY, undo });
+  const lock = await lockLearnerDirectory(directory);
+  const report = await salvage(directory, storeLog(number), file, io).finally(() => lock.release());
   print(report, () => linesOf(report).map(showLine));
   const { isWhole, isDisputed, unnamedLogs, skipped } = report;
   return isWhole && !isDisputed && unnamedLogs === 0 && skipped.length === 0 ? EXIT.ok : EXIT.refused;
 }
 
-async function salvage(folder: string, log: string, file: string, io: Io): Promise<Report> {
-  const isDisputed = disputedIn(folder).some(([each]) => each === log);
-  const disk = keepingOwner(folder, () => new OfflineDisk(folder, true));
+async function salvage(directory: string, log: string, file: string, io: Io): Promise<Report> {
+  const isDisputed = disputedIn(directory).some(([each]) => each === log);
+  const disk = keepingOwner(directory, () => new OfflineDisk(directory, true));
   try {
-    requireScannable(folder, REMEDY);
+    requireScannable(directory, REMEDY);
     if (!disk.hasChecksums)
       throw new SynodError(
         'FAILED_PRECONDITION',
-        `Synod 0.1.0 made ${folder} without checksums, so its damaged rows cannot be told from sound ones: try the folder of another learner`,
+        `Synod 0.1.0 made ${directory} without checksums, so its damaged rows cannot be told from sound ones: try the folder of another learner`,
       );
     const [rows, unnamed] = [new Rows(disk), [] as number[]];
     const all = new LogNumbers(rows).readLogs(CHECKPOINT_SPACING.slots, (number) => unnamed.push(number));
@@ -86,7 +87,7 @@ async function salvage(folder: string, log: string, file: string, io: Io): Promi
       const isDamaged = unnamed.length > 0;
       throw new SynodError(
         'NOT_FOUND',
-        `${folder} holds no log "${log}"${isDamaged ? ', or its progress is damaged: try the folder of another learner' : ''}. The numbers of its other stores: ${others.join(', ') || 'none'}. Only the learners of its group hold a store`,
+        `${directory} holds no log "${log}"${isDamaged ? ', or its progress is damaged: try the folder of another learner' : ''}. The numbers of its other stores: ${others.join(', ') || 'none'}. Only the learners of its group hold a store`,
       );
     }
     const found = entry.sum.version === STORE_SUM ? new Salvage(disk, entry) : new OldSalvage(disk, entry);

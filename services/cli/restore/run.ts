@@ -48,25 +48,28 @@ export async function restoreCluster(
   options: RestoreFlags,
   { io, json, print }: Output,
 ): Promise<number> {
-  const folders = parseDirectories(given);
-  const [folder = given] = folders;
+  const directories = parseDirectories(given);
+  const [directory = given] = directories;
   const plan = options.dryRun === true ? undefined : parsePlan(options);
 
   if (plan !== undefined && options.yes !== true && (json || io.piped))
     throw new UsageError(
       'there is no terminal to confirm in: run it with --dry-run to see what will be missing, then add --yes',
     );
-  if (plan !== undefined && folders.some((each) => `${resolve(plan.into)}${sep}`.startsWith(`${resolve(each)}${sep}`)))
+  if (
+    plan !== undefined &&
+    directories.some((each) => `${resolve(plan.into)}${sep}`.startsWith(`${resolve(each)}${sep}`))
+  )
     throw new UsageError(`--into ${plan.into} is in the learner's folder, which is not to change`);
-  if (io.apart !== undefined)
-    return superviseChild(io.apart(), io, { directories: folders, remedy: remedyOf(options), undo: undoCluster });
-  const source = await openSource(folders, options);
+  if (io.runInChild !== undefined)
+    return superviseChild(io.runInChild(), io, { directories, remedy: remedyOf(options), undo: undoCluster });
+  const source = await openSource(directories, options);
   try {
     const { identity } = source.store;
     if (plan === undefined) {
       const damaged = damagedIn(source);
       print({ from: identity, ...logsOf(source), damaged }, () => [
-        ...holdings(folder, identity, source),
+        ...holdings(directory, identity, source),
         ...damaged.map((log) => `DAMAGED: ${showName(log)}`),
       ]);
       refuseUnlisted(source);
@@ -78,7 +81,7 @@ export async function restoreCluster(
     refuseUnlisted(source);
     refuseAbsent(source);
     requireEmpty(plan, learner);
-    print([], () => [...holdings(folder, identity, source), '', ...missing(plan, options)]);
+    print([], () => [...holdings(directory, identity, source), '', ...missing(plan, options)]);
     if (options.yes !== true) await confirm(plan, io);
     io.changing?.();
     await writeCluster(plan, fillFromSource(source), learner, io);
@@ -169,7 +172,7 @@ function lastListed({ store, ends, relisted = [] }: Source): number {
   }
 }
 
-function holdings(folder: string, identity: ReplicaIdentity, source: Source): string[] {
+function holdings(directory: string, identity: ReplicaIdentity, source: Source): string[] {
   const { ends, disputed, uncovered, relisted = [] } = source;
   const { learner, cluster, disk } = identity;
   const logs = [...ends].filter(([log]) => !log.startsWith(RESERVED_LOG_PREFIX));
@@ -185,8 +188,8 @@ function holdings(folder: string, identity: ReplicaIdentity, source: Source): st
   const own = ends.size - shown.length - more.length;
   return [
     identity === LOST_IDENTITY
-      ? `${folder}: its identity is damaged, so make sure that it is a learner of the right cluster`
-      : `${folder}: learner ${learner} of cluster ${cluster}, disk ${disk}`,
+      ? `${directory}: its identity is damaged, so make sure that it is a learner of the right cluster`
+      : `${directory}: learner ${learner} of cluster ${cluster}, disk ${disk}`,
     ...(shown.length === 0 ? ['It holds no log.'] : table(['log', 'it holds all slots below'], shown)),
     ...(more.length === 0 ? [] : [`and ${more.length} logs more, with ${slots} slots in all (--json lists all)`]),
     ...(own === 0 ? [] : [`and ${own} of Synod's own`]),

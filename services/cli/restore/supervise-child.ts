@@ -5,7 +5,7 @@
 import { SynodError } from '../../../shared/base/errors.ts';
 import { blamesMemory, heapLimit } from '../../../shared/process/heap.ts';
 import { EXIT, nothingDone, PartialError } from '../exit.ts';
-import type { Ended, Io } from '../io.ts';
+import type { ChildResult, Io } from '../io.ts';
 import { lockLearnerDirectory } from './source.ts';
 
 /** The signals with which a process can die when LMDB reads a damaged page. */
@@ -27,12 +27,12 @@ interface Work {
  * Resolves to the child's exit code. If a signal kills the child, removes its partial output and rejects with the
  * likely cause. A child that exits normally does its own cleanup.
  */
-export async function superviseChild(child: Promise<Ended>, io: Io, work: Work): Promise<number> {
+export async function superviseChild(child: Promise<ChildResult>, io: Io, work: Work): Promise<number> {
   const undone = io.undoing?.();
   try {
-    const { end, said, made } = await child;
+    const { end, stderr, made } = await child;
     if (typeof end === 'number') {
-      if (said !== '') io.err(said.trimEnd());
+      if (stderr !== '') io.err(stderr.trimEnd());
       return end;
     }
     const complete = made.length === 0 ? undefined : work.undo(made);
@@ -45,7 +45,7 @@ export async function superviseChild(child: Promise<Ended>, io: Io, work: Work):
     if (complete !== undefined)
       throw new PartialError(`the command ended before it had said all, but ${complete} is complete`, EXIT.unknown);
     if (io.signal.aborted) throw nothingDone();
-    throw explainSignal(end, said, work);
+    throw explainSignal(end, stderr, work);
   } finally {
     undone?.();
   }

@@ -92,7 +92,12 @@ export async function finishReopened(
  * process writes or starts in them. On failure, what this call has written is removed; data that another process put
  * there first is left alone.
  */
-export async function writeCluster(plan: Plan, fill: Fill, learner: number, io: Pick<Io, 'making'>): Promise<void> {
+export async function writeCluster(
+  plan: Plan,
+  fill: Fill,
+  learner: number,
+  io: Pick<Io, 'reportPaths'>,
+): Promise<void> {
   const members = memberDirectories(plan, learner);
   const directories = [...members.acceptors.values(), members.learner];
   const locks: FolderLock[] = [];
@@ -106,7 +111,7 @@ export async function writeCluster(plan: Plan, fill: Fill, learner: number, io: 
     // Check again under the locks: files may have appeared while the user was answering the confirmation prompt.
     requireEmpty(plan, learner);
     hasBegun = true;
-    await io.making?.(directories);
+    await io.reportPaths?.(directories);
     for (const directory of directories) replaceFile(join(directory, INCOMPLETE), '');
     await writeAll(plan, fill, learner);
     for (const directory of directories) {

@@ -1,6 +1,6 @@
 /** Parses keys and values from the command line, and formats them for output. */
 import { UsageError } from '../../../shared/ops/usage.ts';
-import { signalsHeard } from '../io.ts';
+import { pendingSignals } from '../io.ts';
 import type { Io } from '../io.ts';
 import {
   bytesOfFile,
@@ -65,7 +65,7 @@ export async function givenValue(
     const bytes = await bytesOfFile(file);
     // The file may be a pipe whose writer was ended by Ctrl-C. Handle pending signals before using a possibly truncated
     // value.
-    await signalsHeard();
+    await pendingSignals();
     return valueIn(bytes, formOf(form), `the file ${file} (--file)`);
   }
   if (file === undefined && !io.piped)

@@ -80,9 +80,9 @@ export async function saveEtcdSnapshot(
 export function saveRecords(
   records: Iterable<Recorded>,
   path: string,
-  { signal, making }: Pick<Io, 'signal' | 'making'>,
+  { signal, reportPaths }: Pick<Io, 'signal' | 'reportPaths'>,
 ): Promise<number> {
-  return saveWhole(path, (file) => writeSummed(file, encoded(records), signal), making);
+  return saveWhole(path, (file) => writeSummed(file, encoded(records), signal), reportPaths);
 }
 
 function saveFrom<T>(
@@ -139,11 +139,15 @@ async function writeSummed(file: FileHandle, content: Iterable<Uint8Array>, sign
   return size + CHECKSUM_BYTES;
 }
 
-async function saveWhole<T>(path: string, write: (file: FileHandle) => Promise<T>, making?: Io['making']): Promise<T> {
+async function saveWhole<T>(
+  path: string,
+  write: (file: FileHandle) => Promise<T>,
+  reportPaths?: Io['reportPaths'],
+): Promise<T> {
   const place = await resolveTarget(path);
   // Use a unique temporary name, so that concurrent saves to one path do not mix. The last one to finish wins.
   const part = `${place}.${randomBytes(4).toString('hex')}.part`;
-  await making?.([part]);
+  await reportPaths?.([part]);
   try {
     return await replaceFileWith(place, write, part);
   } catch (error) {

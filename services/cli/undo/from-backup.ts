@@ -7,7 +7,7 @@ import { storeIdOf } from '../../../shared/host/store-ids.ts';
 import { boundsOf } from '../../../shared/kv/bounds.ts';
 import { storeNumber } from '../../../shared/kv/log.ts';
 import { isoTime } from '../../../shared/backup/catalog.ts';
-import { withCatalog, workOf } from '../backup/run.ts';
+import { withCatalog, prepareReplay } from '../backup/run.ts';
 import type { Keys } from './plan.ts';
 import type { UndoFlags } from '../commands/kv-undo.ts';
 import type { Output } from '../output.ts';
@@ -29,7 +29,7 @@ export function withKeysOfBackup<T>(
 ): Promise<T> {
   return withCatalog(where, options, output.io, async (opened) => {
     const catalog = { ...opened, timeFlag: '--to' } as const;
-    const question = { ...(await workOf(options, output)), store: options.store, point };
+    const question = { ...(await prepareReplay(options, output)), store: options.store, point };
     const log = await logOfStore(catalog, question);
     const number = String(storeNumber(log));
     // Refuse the backup of a different store. Otherwise a forgotten --store or --endpoint would replace all keys with

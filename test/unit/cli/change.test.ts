@@ -2,7 +2,7 @@
 import { Server, ServerCredentials, status } from '@grpc/grpc-js';
 import type { sendUnaryData } from '@grpc/grpc-js';
 import { afterEach, describe, expect, jest, test } from '@jest/globals';
-import { wishOf } from '../../../services/cli/commands/change.ts';
+import { parseChange } from '../../../services/cli/commands/change.ts';
 import { Acceptors } from '../../../shared/ops/configuration/acceptors.ts';
 import { checkNewcomers } from '../../../shared/ops/configuration/newcomers.ts';
 import { isLastChange, isSettling, progressOf } from '../../../shared/ops/configuration/progress.ts';
@@ -108,8 +108,8 @@ describe('a replacement of acceptor 3', () => {
   });
 
   test('is taken up again by the same command only', () => {
-    const isLast = (...wish: Parameters<typeof wishOf>): boolean =>
-      isLastChange(view([first, replaced], {}), wishOf(...wish));
+    const isLast = (...wish: Parameters<typeof parseChange>): boolean =>
+      isLastChange(view([first, replaced], {}), parseChange(...wish));
     expect(isLast('replace', ['3'], {})).toBe(true);
     expect([
       isLast('replace', ['2'], {}),
@@ -147,13 +147,13 @@ test.each([
 );
 
 test('a command line names several changes, and --address belongs to its own acceptor', () => {
-  expect(wishOf('add', ['4'], { address: 'a:1', replace: '1=b:1,2', remove: '3' })).toEqual({
+  expect(parseChange('add', ['4'], { address: 'a:1', replace: '1=b:1,2', remove: '3' })).toEqual({
     add: [{ acceptor: 4, address: 'a:1' }],
     replace: [{ acceptor: 1, address: 'b:1' }, { acceptor: 2 }],
     remove: [3],
   });
-  expect(() => wishOf('add', ['4', '5'], { address: 'a:1' })).toThrow('--address is for a single acceptor');
-  expect(() => wishOf('add', ['4=host'], {})).toThrow('must be HOST:PORT');
+  expect(() => parseChange('add', ['4', '5'], { address: 'a:1' })).toThrow('--address is for a single acceptor');
+  expect(() => parseChange('add', ['4=host'], {})).toThrow('must be HOST:PORT');
 });
 
 test('a new member that has lost its disk is named with the command that replaces it', () => {
@@ -166,7 +166,7 @@ test('a new member that has lost its disk is named with the command that replace
 
 test('adding an acceptor is not taken for replacing it', () => {
   const added = view([first, after(first, '1 2 3 4')], {});
-  expect((['add', 'replace'] as const).map((verb) => isLastChange(added, wishOf(verb, ['4'], {})))).toEqual([
+  expect((['add', 'replace'] as const).map((verb) => isLastChange(added, parseChange(verb, ['4'], {})))).toEqual([
     true,
     false,
   ]);
