@@ -1,4 +1,7 @@
-/** Unary calls that wait for an answer of the machine. One sweep ends all calls whose deadline has passed, so no call needs a timer. */
+/**
+ * Unary calls that wait for an answer from the acceptor's state machine. A periodic sweep fails all calls whose
+ * deadline has passed, so no call needs a timer of its own.
+ */
 import { SynodError } from '../../shared/base/errors.ts';
 import type { AcceptorEvent } from '../../shared/paxos/acceptor/acceptor.ts';
 import type { Fetched, FromAcceptor } from '../../shared/paxos/messages.ts';
@@ -17,10 +20,13 @@ interface Waiting {
   readonly expiresAt: number;
 }
 
-/** Tokens of calls begin with this. */
+/** Prefix of the tokens that address a reply to a unary call rather than to a stream. */
 export const CALL = 'u';
 
-/** The gate can drop an event (R17). Without this limit, its call would wait until the caller's deadline, which may be days. Milliseconds. */
+/**
+ * Longest wait of a call, in milliseconds. During a state transfer the gate can drop an event (R17), and its call would
+ * otherwise wait until the caller's deadline, which may be days away.
+ */
 const WAIT_MS_MAX = 60_000;
 
 export class Calls {
@@ -35,7 +41,7 @@ export class Calls {
     this.#post = post;
   }
 
-  /** Posts the event that `of` makes with the call's token, and waits for the answer. */
+  /** Builds an event with a new call token, posts it, and resolves with the reply to that token. */
   ask(timeoutMs: number, of: (token: string) => AcceptorEvent): Promise<CallAnswer> {
     if (this.#isClosed) return Promise.reject(closed());
     return new Promise((done, failed) => {
@@ -45,20 +51,22 @@ export class Calls {
     });
   }
 
-  /** Ends a call. An answer to a call that has ended already is ignored. */
+  /** Resolves the call with this token. Does nothing if the call has already ended. */
   settle(token: string, answer: CallAnswer): void {
     this.#waiting.get(token)?.done(answer);
     this.#waiting.delete(token);
   }
 
-  /** Ends all calls: no answer and no sweep will come any more, and a caller that waits would not turn to another acceptor. */
+  /**
+   * Fails all pending calls. No answer or sweep will follow, and a caller left waiting would not try another acceptor.
+   */
   close(): void {
     this.#isClosed = true;
     for (const call of this.#waiting.values()) call.failed(closed());
     this.#waiting.clear();
   }
 
-  /** Ends the calls whose deadline has passed. */
+  /** Fails the calls whose deadline has passed. */
   sweep(): void {
     const now = this.#clock.now();
     for (const [token, call] of this.#waiting) {

@@ -1,6 +1,6 @@
 /**
- * A journal is trimmed from its beginning only, so votes that must stay would keep everything behind them. They are written again at its
- * end. This file decides which.
+ * Journal compaction. A journal can only be trimmed from its beginning, so one old vote that is still needed would keep
+ * every later segment on disk. Such votes are "moved": written again at the end of the journal. This file selects them.
  */
 import { LIMITS } from '../../shared/base/limits.ts';
 import type { Journal } from '../../shared/journal/port.ts';
@@ -11,15 +11,18 @@ import type { AcceptorEvent } from '../../shared/paxos/acceptor/types.ts';
 import { SECTOR_BYTES, type Weight } from '../../shared/paxos/acceptor/vote-index.ts';
 import { RELIEF_BYTES, type JournalSpace } from './space.ts';
 
-/** A log with no more than this is moved as a whole, whatever that frees. */
+/** A log with at most this many bytes of votes is moved as a whole, however little space that frees. */
 const SMALL_BYTES = 8 * 1024 * 1024;
-/** Limits for what is moved at once: number of logs, and bytes in total. */
+/** Maximum number of logs, and of bytes in total, that one round of compaction moves. */
 const MOVED_LOGS = 256;
 const MOVED_BYTES = 32 * 1024 * 1024;
-/** What a record takes beside its values, among many that are written together. */
+/** Estimated overhead of one vote record, in bytes, when many records share a journal write. */
 const PACKED_BYTES = 128;
 
-/** The votes of a log whose pieces begin below a position. Not a range of slots: those of one piece may be spread among all others. */
+/**
+ * Selects the votes of `log` whose index pieces (runs of journal positions) begin below position `below`. It is not a
+ * range of slots, because the slots of one piece may interleave with those of any other.
+ */
 interface Move {
   readonly log: LogRecord;
   readonly below: number;
@@ -27,7 +30,7 @@ interface Move {
 
 type Compacted = Pick<Journal, 'wantsTrim' | 'pinnedBelow' | 'newest' | 'entryBytesMax' | 'queuedBytes'>;
 
-/** What to write again now. */
+/** Returns a `rewrite` event for each log whose votes should be moved now; none unless the journal asks for a trim. */
 export function rewritesFor(state: AcceptorState, journal: Compacted, space: JournalSpace): AcceptorEvent[] {
   const moves = journal.wantsTrim ? movesOf(state, journal, space) : [];
   return moves.map(({ log, below }) => ({ kind: 'rewrite', log: log.name, below, reserve: RELIEF_BYTES }));
@@ -38,7 +41,8 @@ function movesOf(state: AcceptorState, journal: Compacted, space: JournalSpace):
   const below = journal.pinnedBelow;
   const written = { bytes: state.totals.written, records: journal.newest + 1 };
   const room = space.room - TRIM_RESERVE;
-  // What is moved frees nothing until it is synced. More than half a segment could wait for room that only its own trim makes.
+  // Moved votes free no space until they are synced. A move of more than half a segment could deadlock, waiting for
+  // space that only the trim after that same move would free.
   const atOnce = journal.entryBytesMax - journal.queuedBytes;
   const pinning = logs.filter(({ index }) => (index.oldest ?? below) < below);
   const moves: Move[] = [];
@@ -55,14 +59,18 @@ function movesOf(state: AcceptorState, journal: Compacted, space: JournalSpace):
   return [...moves, ...parts].slice(0, MOVED_LOGS);
 }
 
-/** An idle log keeps its last few slots permanently, because learners agree only at checkpoints. */
+/**
+ * Whether a log is cheap enough to move as a whole. This is typical of an idle log, which keeps its last few slots
+ * permanently because learners compare digests only at checkpoints.
+ */
 function isSmall(log: LogRecord): boolean {
   return log.index.bytes <= SMALL_BYTES && log.highest + 1 - log.floor <= LIMITS.batchValuesMax;
 }
 
 /**
- * Whether moving these logs frees at least this fraction of what it writes. So nothing is moved in a journal that is full of votes that are still
- * needed, as while the learners are away, and nothing is moved in circles. A crowded journal would be full before half could be freed.
+ * Whether moving the `large` logs would free at least `least` times the bytes that it writes. The check prevents
+ * rewriting the same votes in circles when the journal is full of votes that are still needed, as while the learners
+ * are down. The caller lowers `least` for a crowded journal, which would fill up before half could be freed.
  */
 function isWorthMoving(
   large: readonly LogRecord[],
@@ -80,7 +88,10 @@ function isWorthMoving(
   return freed >= least * cost;
 }
 
-/** The oldest votes of all these logs first: then a segment is free after a segment's worth was written, however large the logs are. */
+/**
+ * Selects up to `bytesMax` of votes, oldest first across all these logs. Rewriting one segment's worth then frees one
+ * segment, however large the logs are.
+ */
 function oldestParts(logs: readonly LogRecord[], below: number, bytesMax: number): Move[] {
   const pieces = logs.flatMap((log) => log.index.below(below).map((piece) => ({ log, piece })));
   const moves = new Map<LogRecord, Move>();
@@ -92,7 +103,7 @@ function oldestParts(logs: readonly LogRecord[], below: number, bytesMax: number
   return [...moves.values()];
 }
 
-/** The most that these votes take when they are written again, unless later votes have split them. */
+/** Upper bound of the bytes needed to rewrite these votes, unless later votes have split their ranges. */
 function costOf({ bytes, records }: Weight): number {
   return bytes + records * RECORD_BYTES;
 }

@@ -15,12 +15,13 @@ export const acceptorSettings = z
   .object({
     ...commonSettings,
     acceptors: addressBook.acceptors,
-    // Every role is started with the same list of addresses. An acceptor lets the proposers and learners that are named there join the list of members.
+    // All roles are started with the same addresses. An acceptor uses these two settings to decide which proposers and
+    // learners may join the list of members.
     proposers: optional(addressBook.proposers),
     learners: optional(addressBook.learners),
     ...discoverySettings,
     data: dataFolder,
-    // Half of a segment must take the largest message between roles.
+    // The minimum ensures that the largest message between roles fits into half a segment.
     'journal.segment.bytes': size({
       describe: 'the size of a journal segment, which is preallocated',
       default: mib(JOURNAL_DEFAULTS.segmentBytes),
@@ -67,7 +68,8 @@ export const acceptorSettings = z
     const fault = (message: string): void => {
       context.addIssue({ code: 'custom', message });
     };
-    // Proposers and learners refuse fewer acceptors than that; an acceptor alone decides nothing.
+    // With fewer than `ACCEPTORS_MIN` acceptors there is no quorum system to check. That is harmless here: proposers
+    // and learners refuse such a setting, and nothing is chosen without them.
     const unsafe = config.acceptors.size < ACCEPTORS_MIN ? undefined : quorumFault(config);
     if (unsafe !== undefined) fault(unsafe);
     const segment = config['journal.segment.bytes'];
@@ -81,10 +83,13 @@ export const acceptorSettings = z
 
 export type AcceptorConfig = z.output<typeof acceptorSettings>;
 
-/** A log with the longest name takes about 3 KB of the heap of an acceptor or learner, so logs get a quarter of it. */
+/**
+ * Heap bytes budgeted for each log. A log with the longest name takes about 3 KB in an acceptor or learner, so logs use
+ * at most a quarter of the heap.
+ */
 const HEAP_BYTES_A_LOG = 12 * 1024;
 
-/** `logs.max`, or as many thousands of logs as this heap holds beside all else (R14). */
+/** Returns `logs.max` if it is set. Otherwise derives the limit from the heap size, rounded down to thousands (R14). */
 export function logsMaxOf(config: Pick<AcceptorConfig, 'logs.max'>, heapBytes = heapLimit()): number {
   const thousands = Math.max(1, Math.floor(heapBytes / HEAP_BYTES_A_LOG / 1_000));
   return config['logs.max'] ?? Math.min(1_000 * thousands, LIMITS.logsMax);

@@ -1,6 +1,6 @@
 /**
- * An acceptor in one configuration: the door that every event passes, its membership, the calls that wait for an answer, and the
- * work that is due from time to time.
+ * An acceptor within one configuration. `Core` is the entry point for all events, and owns the disk's membership check,
+ * the pending unary calls and the periodic maintenance.
  *
  *   sessions, followers, calls ─▶ post ─▶ gate (R17) ─▶ node ─▶ acceptor ─▶ journal ─▶ send
  */
@@ -33,44 +33,52 @@ import { Membership } from './membership.ts';
 import { AcceptorNode } from './node.ts';
 import type { Outgoing } from './node.ts';
 
-/** Milliseconds between looks at what time brings. */
+/** Interval of the periodic maintenance, in milliseconds. */
 export const TICK_MS = 1_000;
-/** The same while the acceptor waits to take part, or its journal for a sync mark. */
+/**
+ * Shorter tick interval, in milliseconds, while the acceptor waits for permission to vote or the journal still needs a
+ * sync mark.
+ */
 const BUSY_TICK_MS = 50;
 
 export interface CoreOptions {
-  /** This acceptor's number. */
+  /** This acceptor's id. */
   readonly id: number;
-  /** All acceptors of the configuration. */
+  /** The ids of all acceptors in the configuration. */
   readonly acceptors: readonly number[];
-  /** The id of its disk. */
+  /** The id of this acceptor's disk. */
   readonly disk: string;
-  /** Their quorum system; undefined if they are too few to have one. */
+  /** The acceptors and their quorum system; undefined if there are too few acceptors to form one. */
   readonly voters: Voters | undefined;
   readonly members: Pick<ListedMembers, 'isAwaited' | 'holderRule' | 'list'>;
   readonly limits: Limits;
   readonly journal: Journal;
-  /** With the state that the journal held. */
+  /** The Paxos state machine, with its state already replayed from the journal. */
   readonly machine: Acceptor;
   readonly space: JournalSpace;
   readonly roster: RosterState;
 }
 
-/** The streams of proposers. */
+/** Sends replies to the connected proposers. */
 export interface ProposerStreams {
   reply(token: string, message: FromAcceptor): void;
 }
 
-/** The streams of learners. `position`: the journal position that a message depends on; it is durable. */
+/**
+ * Sends messages to the connected learners. `position` is the journal position that a message depends on, and is
+ * already durable.
+ */
 export interface LearnerStreams {
   reply(token: string, message: ToLearner | Tip | Ended, position: number): void;
-  /** Sends votes to all learners. `awaitedBy` is that of their Accept. */
+  /** Sends votes to all learners. `awaitedBy` is the Accept's bit mask of the learners that need them without delay. */
   publish(votes: Votes, position: number, awaitedBy?: number): void;
 }
 
-/** Stands before the machine while logs are still to be inherited (R17). */
+/** Holds back events for logs that have not been copied from the previous configuration yet (R17). */
 export interface Gate {
-  /** False if the event has to wait: the gate then passes it on later, or drops it. */
+  /**
+   * Returns false if the event must not reach the state machine yet. The gate then posts it again later, or drops it.
+   */
   passes(event: AcceptorEvent): boolean;
 }
 
@@ -82,19 +90,19 @@ export interface CorePorts {
   readonly proposers: ProposerStreams;
   readonly learners: LearnerStreams;
   readonly trace?: AcceptorTrace;
-  /** Runs the callback once, after all that is at hand was read from the sockets. */
+  /** Runs the callback once, after the data that is waiting on the sockets has been read. */
   readonly soon: (callback: () => void) => void;
   readonly ask: (to: number, introduction: Introduction) => Promise<IntroductionAnswer>;
-  /** Makes the roster durable. */
+  /** Durably stores the roster, which records the disk id of each acceptor. */
   readonly saveRoster: (state: RosterState) => Promise<void>;
   readonly note: (note: Note) => void;
-  /** So many journal entries became durable together. */
+  /** Called after each sync with the number of journal entries that it made durable. */
   readonly recorded: (count: number) => void;
   /** An Accept was refused because too many bytes wait for the journal. */
   readonly busy: () => void;
-  /** While this is true, messages of proposers and questions of readers are lost. */
+  /** While this returns true, messages from proposers and read-index requests from learners are dropped. */
   readonly isPaused?: () => boolean;
-  /** The acceptor is a member: from now on it promises and votes. */
+  /** Called once the acceptor has been confirmed as a member and begins to promise and vote. */
   readonly onVoting: () => void;
   readonly onRefused: (refusal: Refusal, finding?: Finding) => void;
   /** The process must end at once; nothing more is sent (R4). */
@@ -110,9 +118,9 @@ export class Core {
   readonly node: AcceptorNode;
   readonly membership: Membership;
   readonly calls: Calls;
-  /** Undefined once the acceptor is complete. */
+  /** Set while logs are being copied from the previous configuration; undefined once the acceptor has them all. */
   gate: Gate | undefined;
-  /** Accepts that were refused as busy. */
+  /** Number of Accepts that were refused as busy. */
   busy = 0;
   readonly #options: CoreOptions;
   readonly #ports: CorePorts;
@@ -142,10 +150,14 @@ export class Core {
     this.calls = new Calls(ports.clock, this.post.bind(this));
   }
 
-  /** Introduces itself. To be called once the server answers introductions. */
+  /**
+   * Starts the timers and introduces this acceptor to the others. Call it once the server can answer their
+   * introductions.
+   */
   start(): void {
     const { roster, members } = this.#options;
-    // A start does not wait for a learner that an operator has taken off the list (R5).
+    // R5: before it votes, a starting acceptor waits for the learners recorded in its journal, because they can detect
+    // a rolled-back disk. Skip learners that an operator has removed from the list of members.
     const learners = [...this.machine.state.learnerDisks.keys()].filter((learner) => members.isAwaited(learner));
     learners.sort((a, b) => a - b);
     const { list } = members;
@@ -173,7 +185,7 @@ export class Core {
     for (const rewrite of rewritesFor(this.machine.state, this.journal, this.space)) this.node.post(rewrite);
   }
 
-  /** Accepts no more messages, and waits until those already received are answered, or the time is over. */
+  /** Stops accepting messages, and waits up to `ms` for those already received to be answered. */
   async drain(ms: number): Promise<void> {
     if (this.#life === 'dead') return;
     this.#life = 'closing';
@@ -181,7 +193,7 @@ export class Core {
     await this.answered(ms);
   }
 
-  /** Waits until the messages that were received are answered, or the time is over. */
+  /** Waits up to `ms` for all received messages to be answered. */
   async answered(ms: number): Promise<void> {
     const { clock } = this.#ports;
     const end = clock.now() + ms;
@@ -191,7 +203,9 @@ export class Core {
       });
   }
 
-  /** Writes what is queued and closes the journal. Afterwards the roster is not written either. */
+  /**
+   * Writes the queued entries and closes the journal. After this resolves, the roster file is not written again either.
+   */
   async close(): Promise<void> {
     const dead = this.#life === 'dead';
     this.silenceForEver();
@@ -199,7 +213,7 @@ export class Core {
     await Promise.all([this.membership.close(), dead ? undefined : this.journal.close()]);
   }
 
-  /** What a new stream is answered with. */
+  /** Returns the first message for a new stream: this acceptor's identity, synced position and roster. */
   welcome(): Welcome {
     const { acceptor, disk, roster } = this.membership.present;
     return { acceptor, disk, ...this.membership.recordAt(this.journal.synced), roster: disksOf(roster) };
@@ -225,7 +239,10 @@ export class Core {
     if (this.gate?.passes(event) !== false) this.node.post(event);
   }
 
-  /** The acceptor has not looked at the log, so the answer has no facts about it, and waits for no sync. */
+  /**
+   * Rejects an Accept without passing it to the state machine. The reply therefore carries placeholders instead of the
+   * log's state, and need not wait for a sync.
+   */
   #refuseAsBusy(to: string, { log, ballot, first }: Accept): void {
     const unknown = {
       promised: BALLOT_ZERO,
@@ -286,7 +303,8 @@ export class Core {
           this.silenceForEver();
           onRefused(refusal, finding);
         },
-        // Also once this core is dead: the process of an empty disk that was refused goes on as a standby.
+        // Unlike `#die`, this reports the error even if the core is already dead. A process whose empty disk was
+        // refused keeps running as a standby, and must still end on a failed write.
         onFatal: (error) => {
           this.silenceForEver();
           this.#ports.onFatal('the roster could not be stored (R4)', error);
@@ -295,7 +313,10 @@ export class Core {
     );
   }
 
-  /** Every message leaves through this method. What it depends on is durable (R3). */
+  /**
+   * Routes every outgoing message to its stream or unary call. The state that the message depends on is already durable
+   * (R3).
+   */
   #send(message: Outgoing, position: number): void {
     if (this.#life === 'dead') return;
     const { proposers, learners } = this.#ports;
@@ -322,7 +343,7 @@ export class Core {
     }
   }
 
-  /** Rare events also go to the process's log. */
+  /** Forwards a note from the state machine to the metrics, and also logs promises, trims and rejections. */
   #onNote(note: Note): void {
     this.#ports.note(note);
     const { log } = this.#ports;
@@ -338,7 +359,10 @@ export class Core {
     }
   }
 
-  /** R6: a sync mark behind the last write proves at the next start that it was durable. False while writes go on. */
+  /**
+   * R6: once the journal has been idle for a tick, appends a sync mark, which proves to the next start that the last
+   * write was durable. Returns false while writes continue.
+   */
   #markWhenQuiet(): boolean {
     const { newest, synced } = this.journal;
     const isQuiet = newest === this.#newest && synced === newest;
@@ -348,7 +372,10 @@ export class Core {
   }
 }
 
-/** Why an acceptor refused, for metrics and logs. Two values at one ballot break R2 at classic ballots only; at fast ones they collide. */
+/**
+ * Returns the reason for a rejection, as shown in metrics and logs. Two values at one classic ballot are a 'conflict',
+ * which violates R2. At a fast ballot they are normal, and reported as 'collision'.
+ */
 export function reasonOf({ reason, ballot }: Note & { readonly kind: 'rejected' }): RejectReason | 'collision' {
   return reason === 'conflict' && isFast(ballot) ? 'collision' : reason;
 }

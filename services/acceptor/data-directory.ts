@@ -36,10 +36,13 @@ import { decodeRecord, encodeRecord } from '../../shared/wire/codec/record.ts';
 export interface RestoreOptions {
   readonly cluster: string;
   readonly configuration: string;
-  /** The acceptor's number. */
+  /** The acceptor's id. */
   readonly id: number;
   readonly segmentBytes: number;
-  /** Limit of the journal, and the part of it that only trimming may use. */
+  /**
+   * `bytesMax` limits the journal's size. `reserveBytes` is extra space above it, so that trimming and writes in
+   * progress can finish.
+   */
   readonly bytesMax: number;
   readonly reserveBytes: number;
   readonly machine: Partial<AcceptorOptions>;
@@ -50,17 +53,17 @@ export interface RestorePorts {
   /** Generates the id of a new disk: 32 hex digits. */
   readonly newId: () => string;
   readonly onOpened: (opened: OpenedJournal) => void;
-  /** The journal that was made ready for this configuration is damaged, and is made anew. */
+  /** Called when the unused journal that was prepared for this configuration is damaged, and is being recreated. */
   readonly onDamagedReserve?: (configuration: number) => void;
-  /** A copy of the disk identity was damaged or missing, and there is no space to write both again. */
+  /** Called when one copy of the disk identity is damaged or missing, and the disk has no space to repair it. */
   readonly onUnrepaired?: () => void;
-  /** The journal cannot be written, now or later (R4). */
+  /** Called when a write or sync of the journal has failed. Such a failure is never retried (R4). */
   readonly onJournalFailed: (error: Error) => void;
 }
 
 /**
- * Reads the disk identity, and what the disk knows of configurations. Errors are those of `openDiskIdentity` and
- * `readConfigurations`; those of `open` are from `openJournal`, `replay` and `readRoster`.
+ * Reads the disk identity and the stored configurations. Throws the errors of `openDiskIdentity` and
+ * `readConfigurations`. The returned `open` throws those of `openJournal`, `replay` and `readRoster`.
  */
 export async function openDataDirectory(
   disk: Disk,
@@ -70,10 +73,11 @@ export async function openDataDirectory(
   const { cluster, id } = options;
   const state = await readConfigurations(disk);
   const isChanged = state.history.length > 0;
-  // After a kill the file may not be durable yet, and the disk identity is marked and journals are deleted because of
-  // it.
+  // If the last process was killed, the `configurations` file may be visible but not yet durable. Sync it before
+  // relying on it to mark the disk identity and delete journals.
   if (isChanged) await disk.syncDirectory();
-  // R17: a disk that knows a later configuration does not ask what the settings say of the first.
+  // R17: after a reconfiguration, the settings may no longer describe the first configuration. So take its id from the
+  // disk instead of checking the disk against the settings.
   const { configuration } = (isChanged ? await readDiskIdentity(disk) : undefined) ?? options;
   const owner = { cluster, configuration, role: 'acceptor', id };
   let diskIdentity = await withRoom(disk, () => openDiskIdentity(disk, owner, ports.newId, ports.onUnrepaired));
@@ -89,14 +93,15 @@ export async function openDataDirectory(
       const open = (): Promise<Opened> =>
         openEpoch(disk, { ...options, number, identity, create }, ports, async ({ prepared }) => {
           if (number === 1) diskIdentity = await markBegun(disk, diskIdentity);
-          // A later configuration is chosen next, and clients then wait for every sync.
+          // This journal is for a configuration that is about to be chosen. Finish preallocating now, because after the
+          // switch clients would have to wait for those syncs.
           else await prepared;
         });
       return open().catch(async (error: unknown) => {
         if (number === 1 || !(error instanceof SynodError) || error.code !== 'DATA_LOSS') throw error;
         if (!create || !(await isSpoiledReserve(disk, saved, number)))
           throw new SynodError(error.code, withFileNames(error.message, number), error.outcome, error.cause);
-        // It is left over from a change that did not happen.
+        // The damaged journal was prepared for a change that never happened, so it holds no votes and can be recreated.
         ports.onDamagedReserve?.(number);
         await removePart(disk, number);
         return open();
@@ -115,8 +120,8 @@ export async function openDataDirectory(
 }
 
 /**
- * A start may have to finish an interrupted write of the disk identity. On a full disk, this deletes the blank segments
- * and tries again.
+ * Runs a write of the disk identity, which a start may have to finish after a crash. If the disk is full, deletes the
+ * preallocated blank segments and tries once more.
  */
 async function withRoom(disk: Disk, write: () => Promise<DiskIdentity>): Promise<DiskIdentity> {
   for (let isLast = false; ; isLast = true) {
@@ -136,7 +141,10 @@ async function withRoom(disk: Disk, write: () => Promise<DiskIdentity>): Promise
   }
 }
 
-/** `onBegun`: called when the journal exists. */
+/**
+ * Opens the journal of one configuration and replays it into a new state machine. `onBegun` is called once the journal
+ * exists on disk, before the replay.
+ */
 async function openEpoch(
   disk: Disk,
   options: RestoreOptions & Pick<JournalOptions, 'identity' | 'create'> & { readonly number: number },
@@ -146,7 +154,7 @@ async function openEpoch(
   let machine: Acceptor | undefined;
   const opened = await openJournal(partOf(disk, options.number), {
     ...options,
-    // The journal asks for the state when it begins a segment.
+    // The journal calls this for a snapshot of the state, which it writes at the head of each new segment.
     head: () => (machine === undefined ? [] : Array.from(machine.state.head(), encodeRecord)),
     onFatal: ports.onJournalFailed,
   });

@@ -1,9 +1,10 @@
 /**
- * Streams of learners: durable votes, at once where somebody waits for them and otherwise in batches, and answers to the
- * learners' requests.
+ * The streams of connected learners ("followers"). They carry durable votes and the answers to a learner's requests.
+ * Votes are sent at once if a client waits for them at that learner, and in batches otherwise.
  *
- * A learner whose window is full loses messages, but never a part of an answer. When it has caught up, it gets the heads
- * of the logs concerned, and fetches the missing votes from the journal (R14).
+ * When a slow learner's send queue is full, messages are dropped, but never only part of an answer. Once the queue
+ * drains, the learner is sent the head (highest slot, watermark, floor) of each affected log, and fetches the missing
+ * votes itself (R14).
  */
 import { SynodError } from '../../shared/base/errors.ts';
 import type { Configuration } from '../../shared/membership/configuration.ts';
@@ -23,9 +24,9 @@ import { MemberStream, type StreamPorts } from './member-stream.ts';
 import { UnsentVotes } from './unsent-votes.ts';
 
 export interface FollowerPorts extends StreamPorts {
-  /** The hello of a listed learner names a later configuration than this acceptor knows. */
+  /** Called when a listed learner's hello names a configuration newer than any that this acceptor knows. */
   readonly onOvertaken: (hello: Header) => void;
-  /** So many messages did not fit into a window. */
+  /** Called with the number of messages that were dropped because a learner's send queue was full. */
   readonly dropped: (count: number) => void;
 }
 
@@ -37,34 +38,40 @@ interface Follower {
   readonly disk: string;
   readonly zone: string;
   readonly group: string;
-  /** The list of members by which it gets votes. */
+  /** The list of members that decides which logs' votes this learner is sent. */
   list: Placed;
   readonly incarnation: string | undefined;
   readonly link: Link;
-  /** Whether it wants values with live votes. */
+  /** Whether the learner wants live votes from this acceptor to include their values. */
   values: boolean;
   readonly unsent: UnsentVotes;
-  /** The logs of which it has lost something. */
+  /** The logs whose head the learner still has to be sent, usually because a message about them was dropped. */
   readonly missed: Set<string>;
-  /** The votes of an answer to a Fetch, until the answer is complete. */
+  /** Votes for the answer to a Fetch, buffered until that answer is complete. */
   readonly answer: Votes[];
 }
 
 export type FollowerStatus = Pick<Follower, 'learner' | 'disk' | 'zone' | 'group'> &
   Pick<Link, 'peer' | 'queuedBytes' | 'heardAt'>;
 
-/** Before a follower's token: for its own requests, and for the heads of the logs that it has missed. */
+/**
+ * Prefixes for a follower's token. They tell a reply to the learner's own request (`ASKED`) from a reply to a head
+ * request that this file made for a missed log (`MISSED`).
+ */
 const ASKED = 'f';
 const MISSED = 'h';
 const HEADS_AT_ONCE = 1_000;
-/** How long votes gather that nobody waits for. Well below a learner's `gapMs`, or it would ask for them. Milliseconds. */
+/**
+ * How long votes that no client waits for are batched, in milliseconds. Must be well below a learner's `gapMs`, or the
+ * learner would fetch them as missing.
+ */
 const GATHER_MS = 50;
 
 export class Followers {
   readonly #ports: FollowerPorts;
   readonly #byToken = new Map<string, Follower>();
   #next = 0;
-  /** The journal position that the published votes depend on. */
+  /** The journal position that the most recently published votes depend on. */
   #position = -1;
   #cancelTimer: (() => void) | undefined;
 
@@ -91,14 +98,17 @@ export class Followers {
     }
   }
 
-  /** The learners that are connected, and still send. */
+  /** Returns the ids of the connected learners that have sent something recently. */
   working(): number[] {
     return [...this.#byToken.values()].flatMap(({ learner, link }) => (link.isHeard ? learner : []));
   }
 
   // ── to learners ──────────────────────────────────────────────────────────────────────────────────────────────────────
 
-  /** Live votes leave at once where they are awaited, and so before the answer to the proposer. */
+  /**
+   * Queues new votes for each learner that follows their log. A learner that waits for them is sent them synchronously,
+   * and so before the proposer gets its reply.
+   */
   publish(votes: Votes, position: number, awaitedBy = 0): void {
     this.#position = position;
     for (const follower of this.#byToken.values()) {
@@ -109,7 +119,7 @@ export class Followers {
     }
   }
 
-  /** Sends also the votes that nobody waits for. */
+  /** Sends all batched votes now, including those that no client waits for. */
   sendAll(): void {
     this.#cancelTimer?.();
     this.#cancelTimer = undefined;
@@ -122,27 +132,33 @@ export class Followers {
     if (!follower.link.write(encodeToLearner(votes, this.#position))) this.#onLost(follower, votes);
   }
 
-  /** Answers one learner. */
+  /** Sends a reply to the learner with the token `to`. */
   reply(to: string, message: ToLearner | Tip | Ended, position: number): void {
     const follower = this.#byToken.get(to.slice(1));
     if (follower === undefined) return;
-    // Votes that were published earlier must arrive earlier. So a read gets the votes with the end of the log.
+    // Flush batched votes first, to preserve the order. A linearizable read then receives the votes together with the
+    // read index that it must wait for.
     this.#sendVotes(follower);
     if (message.kind === 'votes') return void follower.answer.push(message);
     if (message.kind === 'tip') {
-      // The answer to a probe tells the learner that it has heard of all logs. It asks again for what it does not get.
+      // A learner takes the answer to a probe as proof that it knows of all logs, so withhold it while some are missed.
+      // A lost answer needs no record, because the learner asks again.
       if (message.id !== PROBE.id || follower.missed.size === 0)
         follower.link.write(encodeToLearner([message], position));
       return;
     }
-    // A whole answer or nothing, because `fetched` states that all votes came before it.
+    // Send the whole answer or nothing, because the final `fetched` message asserts that all requested votes preceded
+    // it.
     const last =
       message.kind === 'fetched' && to.startsWith(MISSED) ? ({ ...message, kind: 'head' } as const) : message;
     const messages = last.kind === 'fetched' ? [...follower.answer.splice(0), last] : [last];
     if (!follower.link.write(encodeToLearner(messages, position))) this.#onLost(follower, messages);
   }
 
-  /** R17: the configuration of all streams is closed. They get its last votes first. */
+  /**
+   * R17: ends all streams because their configuration is closed. Each learner gets the remaining votes, then the newest
+   * configuration.
+   */
   endAll(newest: Configuration): void {
     this.sendAll();
     for (const { link } of this.#byToken.values()) link.dismiss(newest);
@@ -154,7 +170,8 @@ export class Followers {
     for (const follower of this.#byToken.values()) {
       const { list: before, group, missed } = follower;
       follower.list = chosen;
-      // A store that moves to this learner may be idle, so no vote would tell it how far the log reaches.
+      // Send the head of each store that has just moved to this learner's group. If the store is idle, no vote would
+      // tell the learner how long its log is.
       for (const { log } of [...before.placements, ...chosen.placements])
         if (follows(chosen, group, log) && !follows(before, group, log)) missed.add(log);
       this.#askHeads(follower);
@@ -163,13 +180,17 @@ export class Followers {
 
   #onLost({ learner, missed }: Follower, messages: readonly (ToLearner | Ended)[]): void {
     const wasBehind = missed.size > 0;
-    // Clients can have a learner ask for any name, so a log without slots is not remembered.
+    // Skip logs without slots. Clients can make a learner ask about arbitrary names, which would let `missed` grow
+    // without bound.
     for (const each of messages) if (!('highest' in each) || each.highest >= 0) missed.add(each.log);
     if (!wasBehind && missed.size > 0) this.#ports.log.warn({ learner }, 'a learner is too slow for live votes');
     this.#ports.dropped(messages.length);
   }
 
-  /** A Fetch of no slots gets the head of a log. It goes through the acceptor, so that R3 holds for the answer. */
+  /**
+   * Requests the heads of the logs that the learner missed, with a Fetch of zero slots. Going through the state machine
+   * ensures that the answers report only durable state (R3).
+   */
   #askHeads({ token, disk, link, missed }: Follower): void {
     let left = HEADS_AT_ONCE;
     for (const log of missed) {
@@ -212,13 +233,17 @@ export class Followers {
     return link;
   }
 
-  /** Throws unless this acceptor takes part. What the learner remembers of it counts even while it does not vote yet (R5). */
+  /**
+   * Throws if the learner's hello must be refused, or if this acceptor does not vote yet. Even in the latter case, the
+   * learner's record of this acceptor is checked for a disk rollback (R5).
+   */
   #check({ header, acceptor, learnerDisk, remembered, roster }: FollowHello): void {
     const { id: learner, incarnation } = header;
     const core = this.#ports.core();
     const refuse = (why: string): SynodError => new SynodError('FAILED_PRECONDITION', why);
     const running = [...this.#byToken.values()].find((each) => each.learner === learner && each.link.isHeard);
-    // Its record is about another acceptor, and says nothing against this one.
+    // Refuse before the rollback check: the learner's record describes a different acceptor, and proves nothing about
+    // this disk.
     if (acceptor !== core.id)
       throw refuse(
         `this is acceptor ${core.id}, and learner ${learner} has its address for acceptor ${acceptor}. DNS may be late. If this lasts, correct --acceptors there`,
@@ -228,14 +253,15 @@ export class Followers {
         `learner ${learner} is connected with disk ${running.disk}, and this is disk ${learnerDisk}: two processes have the same --id, or the one before has just gone`,
       );
     core.membership.admitLearner({ learner, remembered, roster });
-    // A copy of a data directory has the same disk id, and what one process holds must not count for the other.
+    // A process started on a copy of a learner's data directory has the same disk id. Refuse it, or the slots that one
+    // process reports as stored would be credited to the other.
     if (running !== undefined && running.incarnation !== incarnation)
       throw refuse(
         `learner ${learner} runs already, with the same disk, from ${running.link.peer}: two processes have the same --id, and one runs on a copy of the other's data directory`,
       );
   }
 
-  /** A learner has one stream, and the newer one counts. */
+  /** Registers the stream of a learner. A learner has at most one stream, so an older one is aborted. */
   #admit(hello: FollowHello, link: Link): Follower {
     const { id: learner, incarnation } = hello.header;
     const { learnerDisk: disk, values, zone = '' } = hello;

@@ -1,4 +1,6 @@
-/** How an acceptor divides its memory (R14). More than the ceilings here would only add delay. */
+/**
+ * Divides an acceptor's memory budget (R14). Each share has a fixed cap, because longer queues would only add latency.
+ */
 import type { Memory } from '../../shared/base/budget.ts';
 import type { Timing } from '../../shared/base/timing.ts';
 import type { LoadLimits } from './loads.ts';
@@ -6,14 +8,14 @@ import type { LoadLimits } from './loads.ts';
 const MIB = 1024 * 1024;
 
 export interface Limits {
-  /** For values that were taken and are not written yet. Beyond it, Accepts are refused as busy. */
+  /** Maximum bytes of values that were received but not yet written. Beyond it, Accepts are refused as busy. */
   readonly queueBytes: number;
-  /** For what waits to be sent on one stream. */
+  /** Maximum bytes in the send queue of one stream. */
   readonly windowBytes: number;
   readonly loads: LoadLimits;
 }
 
-/** Call it once for a `Memory`. */
+/** Reserves the acceptor's shares of the memory budget, so call it only once for each `Memory`. */
 export function limitsOf({ state, members }: Memory, timing: Timing): Limits {
   const quarter = state.max / 4;
   return {

@@ -1,6 +1,7 @@
 /**
- * Reads old votes back from the journal. The votes of logs that are written at the same time lie among one another, so the loads of one
- * tick share their reads: when a thousand such logs are handed over (R17), that part of the journal is not read a thousand times.
+ * Reads old votes back from the journal; each such request is a "load". Votes of concurrently written logs are
+ * interleaved on disk, so the loads of one tick share a read. When a thousand such logs are handed over in a
+ * reconfiguration (R17), their part of the journal is then read once, not a thousand times.
  */
 import type { Batch } from '../../shared/base/batch.ts';
 import type { Budget, Permit } from '../../shared/base/budget.ts';
@@ -18,18 +19,24 @@ export type Load = Pick<Asked, 'id' | 'log' | 'from' | 'to' | 'pieces'>;
 type Readable = Pick<Journal, 'read' | 'fetchedWith' | 'first' | 'newest'>;
 
 export interface LoadLimits {
-  /** For votes from their read until the answer with them has left. */
+  /** Memory budget for loaded votes, held from the read until the answer that contains them is sent. */
   readonly budget: Budget;
-  /** How long a load waits for the budget. By then its sender has asked again, or given up. */
+  /** How long a load may wait for the budget before it is abandoned. By then its sender has retried or given up. */
   readonly waitMs: number;
-  /** For what is kept of a closed journal. */
+  /** Size limit of the cache for the journal of a closed configuration. */
   readonly cacheBytes: number;
 }
 
-/** Fewer than the threads that serve files, so that syncs do not queue behind reads. */
+/**
+ * Maximum number of concurrent reads. It is below the size of the file I/O thread pool, so that syncs never queue
+ * behind reads.
+ */
 const READS_MAX = 3;
 
-/** Loads wait for the budget, round robin between their senders (R14). All that have got it by the end of a tick share a read. */
+/**
+ * Schedules loads. Each waits for memory from the budget, which is granted round robin between senders (R14). All loads
+ * that were granted by the end of a tick share one read.
+ */
 export class Loads {
   /** Bytes of the Accepts that wait for loads. */
   waitingBytes = 0;
@@ -37,16 +44,16 @@ export class Loads {
   readonly #limits: LoadLimits;
   readonly #ports: Pick<InboxPorts, 'now' | 'onFatal'>;
   readonly #onLoaded: (id: number, votes: VoteRange[] | undefined) => void;
-  /** Those that wait for the budget, the oldest first. */
+  /** The loads that wait for the budget, oldest first. */
   readonly #waiting = new Map<Asked, { readonly until: number; readonly giveUp: () => void }>();
   readonly #granted = new Map<number, { readonly load: Asked; readonly permit: Permit }>();
   readonly #unread: Load[] = [];
-  /** The permits of answers that wait for a journal position. */
+  /** Memory permits of answers that cannot be sent until the journal is synced up to `position`. */
   readonly #unsent = new Fifo<{ readonly position: number; readonly permit: Permit }>();
   #reads = 0;
   #closed: ClosedLoads | undefined;
 
-  /** `onLoaded` without votes: the load was given up. */
+  /** `onLoaded` receives the votes of a load, or undefined if the load timed out waiting for the budget. */
   constructor(
     journal: Journal,
     limits: LoadLimits,
@@ -70,7 +77,10 @@ export class Loads {
       this.#waiting.set(load, { until: this.#ports.now() + this.#limits.waitMs, giveUp });
   }
 
-  /** The acceptor takes the votes now, and its answer waits for all that is in the journal. */
+  /**
+   * Called as the state machine receives the loaded votes. Its answer is held until all current journal entries are
+   * synced, so the memory permit is held until then too.
+   */
   onHandled(id: number): void {
     const granted = this.#granted.get(id);
     if (granted === undefined) return;
@@ -83,7 +93,10 @@ export class Loads {
     this.#closed ??= new ClosedLoads(this.#journal, this.#limits.cacheBytes);
   }
 
-  /** Call it at the end of each tick. */
+  /**
+   * Releases the permits of sent answers, abandons expired loads, and starts the next read. Call it at the end of each
+   * tick.
+   */
   goOn(): void {
     while ((this.#unsent.peek()?.position ?? Infinity) <= this.#journal.synced) this.#unsent.shift()?.permit.release();
     for (const [load, { until, giveUp }] of this.#waiting) {
@@ -96,7 +109,7 @@ export class Loads {
     if (this.#unread.length > 0 && this.#reads < READS_MAX) this.#read(this.#unread.splice(0));
   }
 
-  /** The budget outlives this journal. */
+  /** Returns all permits, because the journal of the next configuration uses the same budget. */
   stop(): void {
     for (const { giveUp } of this.#waiting.values()) giveUp();
     for (const { permit } of [...this.#granted.values(), ...this.#unsent.toArray()]) permit.release();
@@ -127,7 +140,7 @@ class Reading {
     this.#readVote = voteReader(load.log, load.from, load.to);
   }
 
-  /** Where two records hold a slot, the later one is the vote. */
+  /** Collects the requested votes from one journal entry. If two entries cover the same slot, the later one wins. */
   visit(position: number, entry: Uint8Array): void {
     const { load } = this;
     if (!load.pieces.some(({ first, last }) => first <= position && position <= last)) return;
@@ -135,7 +148,7 @@ class Reading {
     if (record === undefined) return;
     const from = Math.max(record.first, load.from);
     const to = Math.min(record.first + record.batch.count, load.to);
-    // A view would keep all that was read with it, which no limit counts.
+    // Copy the slice. A view would pin the whole read buffer, which no memory limit accounts for.
     const batch = record.batch.slice(from - record.first, to - record.first).detached();
     this.#votes.set(from, to, { ballot: record.ballot, batch });
   }
@@ -145,7 +158,7 @@ class Reading {
   }
 }
 
-/** The votes that each load asks for, by its id. */
+/** Reads the votes for all these loads in one pass over the journal, and returns them by load id. */
 export async function readLoads(
   journal: Pick<Journal, 'read' | 'fetchedWith'>,
   loads: readonly Load[],
@@ -158,7 +171,8 @@ export async function readLoads(
     (last) => last,
   );
   let at = 0;
-  // R14: a record can hold pieces of thousands of logs, and must not be fetched for each of them.
+  // R14: merge ranges that the journal would fetch with the same disk read. One record can hold votes of thousands of
+  // logs, and must not be read again for each.
   for (const { first, last } of joined(wanted, (position) => journal.fetchedWith(position)))
     await journal.read(first, last, (position, entry) => {
       while (position > (wanted[at]?.last ?? Infinity)) at++;
@@ -169,23 +183,29 @@ export async function readLoads(
   return new Map(all.map(({ load, found }) => [load.id, found]));
 }
 
-/** The votes in a stretch of the journal, by log. */
+/** The vote entries in one range of journal positions, grouped by log. */
 type Block = ReadonlyMap<string | undefined, readonly (readonly [position: number, entry: Uint8Array])[]>;
 
-/** A load with so many pieces is of a log whose votes lie thinly among those of others. */
+/**
+ * A load with at least this many pieces (runs of journal positions) uses the block cache, because its log's votes are
+ * scattered among those of other logs.
+ */
 const SCATTERED_PIECES = 8;
 const BLOCK = { entries: 2_048, bytesMax: 2 * 1024 * 1024 };
-/** What an entry takes of the memory beside its bytes. */
+/** Estimated memory overhead of one cached entry, in bytes. */
 const ENTRY_BYTES = 200;
 
 /**
- * Loads from a closed journal (R17). Every new member asks for the logs in use a few at a time, and each time all of their
- * part of the journal would be read. So it is read once, and kept.
+ * Serves loads from the journal of a closed configuration (R17) through a cache of blocks. Each new member requests the
+ * active logs a few at a time, and without the cache every request would read the same part of the journal again.
  */
 export class ClosedLoads {
   readonly #journal: Readable;
   readonly #bytesMax: number;
-  /** By their last position: a closed journal still grows while it inherits. Undefined: too large to keep. */
+  /**
+   * Cached blocks, keyed by their last position, because a closed journal can still grow while it inherits logs. A
+   * block resolves to undefined if it is too large or the cache is full.
+   */
   readonly #blocks = new Map<number, Promise<Block | undefined>>();
   #bytes = 0;
 
@@ -194,7 +214,7 @@ export class ClosedLoads {
     this.#bytesMax = bytesMax;
   }
 
-  /** As `readLoads`. */
+  /** Returns the same result as `readLoads`, using the cache for scattered loads. */
   async read(loads: readonly Load[]): Promise<Map<number, VoteRange[]>> {
     const found = new Map<number, VoteRange[]>();
     for (const load of loads.filter(({ pieces }) => pieces.length >= SCATTERED_PIECES)) {
@@ -240,7 +260,10 @@ export class ClosedLoads {
   }
 }
 
-/** In the order of the journal, and no position twice. A range takes in all that begin at or right after the `reach` of its last position. */
+/**
+ * Sorts the pieces by position and merges them into disjoint ranges. A range absorbs each piece that begins no later
+ * than `reach(range.last) + 1`.
+ */
 function joined(pieces: Load['pieces'], reach: (last: number) => number): { first: number; last: number }[] {
   const ranges: { first: number; last: number }[] = [];
   for (const { first, last } of [...pieces].sort((a, b) => a.first - b.first)) {

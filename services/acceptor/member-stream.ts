@@ -1,6 +1,6 @@
 /**
- * What the streams of proposers and of learners have in common: a hello that binds the stream to one configuration (R17),
- * heartbeats that are sent back, and one byte window for all that waits to be sent (R14).
+ * The acceptor's end of a stream from a proposer or learner. It handles what both kinds share: the hello that binds the
+ * stream to one configuration (R17), echoing heartbeats, and a send queue bounded in bytes (R14).
  */
 import type { Clock } from '../../shared/base/clock.ts';
 import { SynodError } from '../../shared/base/errors.ts';
@@ -19,22 +19,22 @@ import type { ListedMembers } from './members/listed.ts';
 
 /** What the streams need from the acceptor. */
 export interface StreamPorts {
-  /** With the id of the newest configuration. */
+  /** The cluster name and the id of the newest configuration, which a hello must match. */
   readonly expected: Expected;
-  /** That configuration; undefined while it is the first. */
+  /** Returns the newest configuration; undefined while the cluster is still in its first. */
   readonly later: () => Configuration | undefined;
-  /** The acceptor in that configuration. Throws UNAVAILABLE if it is no member of it. */
+  /** Returns the acceptor's core in the newest configuration. Throws UNAVAILABLE if it is not a member of that one. */
   readonly core: () => Core;
   readonly members: () => Pick<ListedMembers, 'chosen' | 'findRefusal'>;
   readonly windowBytes: number;
   readonly timing: Timing;
   readonly clock: Clock;
   readonly log: Log;
-  /** As that of `StreamWriter`. */
+  /** Schedules the flush of queued messages; passed on to `StreamWriter`. */
   readonly defer?: (flush: () => void) => void;
 }
 
-/** What differs between the two kinds of streams. */
+/** The codec and handlers that differ between proposer streams and learner streams. */
 export interface Protocol<Frame, Message> extends Pick<
   StreamWriterOptions<Message, Buffer>,
   'frame' | 'bytesOf' | 'onDrained'
@@ -44,19 +44,22 @@ export interface Protocol<Frame, Message> extends Pick<
   readonly headerOf: (first: Frame) => Header | undefined;
   readonly encodeNotice: (newest: Configuration) => Buffer;
   readonly encodeWelcome: (welcome: Welcome | undefined, members: ClusterMembers | undefined) => Buffer;
-  /** The hello names a configuration that this acceptor has not heard of. */
+  /** Called when the hello names a configuration newer than any that this acceptor knows. */
   readonly onAhead?: (header: Header) => void;
-  /** Throws unless the acceptor takes part. It comes first, because the record of a learner counts even if that learner is refused (R5). */
+  /**
+   * Throws unless the acceptor may vote. It runs before the list of members is checked, because even a learner that is
+   * refused can prove that this disk was rolled back (R5).
+   */
   readonly check: (first: Frame) => void;
-  /** Lets a member of the list in, or throws. */
+  /** Registers the stream once its sender has passed the check against the list of members. May throw to refuse it. */
   readonly greet: (first: Frame, header: Header) => void;
   readonly onFrame: (frame: Frame) => void;
-  /** Only after `greet` has succeeded. */
+  /** Called when the stream closes, but only if `greet` had succeeded. */
   readonly onClosed: () => void;
 }
 
 export class MemberStream<Frame extends Pulsed, Message> implements Listener<Buffer> {
-  /** When its last frame came. */
+  /** When the last frame arrived. */
   heardAt = -Infinity;
   readonly #stream: Stream<Buffer>;
   readonly #ports: StreamPorts;
@@ -66,9 +69,9 @@ export class MemberStream<Frame extends Pulsed, Message> implements Listener<Buf
     | { readonly kind: 'new' | 'closed' }
     | { readonly kind: 'early'; readonly refusal: SynodError }
     | { readonly kind: 'open' } = { kind: 'new' };
-  /** The id of the configuration that its hello named. */
+  /** The id of the configuration that the hello named. */
   #configuration: string | undefined;
-  /** The id of the member, from its hello. */
+  /** The id of the proposer or learner, from its hello. */
   #id = 0;
   #cancelTimer = (): void => undefined;
 
@@ -97,7 +100,8 @@ export class MemberStream<Frame extends Pulsed, Message> implements Listener<Buf
   onMessage(bytes: Buffer): void {
     const state = this.#state;
     if (state.kind === 'closed') return;
-    // Its sender does not wait for the welcome.
+    // The hello is still being retried (see `#onHello`), and the sender did not wait for the welcome. Further frames
+    // are not buffered, so refuse the stream now.
     if (state.kind === 'early') return this.fail(state.refusal);
     this.heardAt = this.#ports.clock.now();
     const frame = this.#protocol.decode(bytes);
@@ -110,30 +114,36 @@ export class MemberStream<Frame extends Pulsed, Message> implements Listener<Buf
     this.#writer.end();
   }
 
-  /** False if the window is full, and the message is lost. */
+  /** Queues a message. Returns false, and drops the message, if the send queue is full. */
   write(message: Message): boolean {
     return this.#writer.write(message);
   }
 
-  /** R17: an event is handled only in the configuration of its stream, which may have closed a moment ago. */
+  /** R17: posts an event to the core, or drops it if the stream's configuration has closed in the meantime. */
   post(event: AcceptorEvent): void {
     if (this.#isCurrent) this.#ports.core().post(event);
   }
 
-  /** R17: the configuration of the stream is closed. It ends with what waits, and then with the newest configuration. */
+  /**
+   * R17: ends the stream because its configuration is closed. Sends the queued messages first, then the newest
+   * configuration.
+   */
   dismiss(newest: Configuration): void {
     this.#close();
     this.#writer.end(this.#protocol.encodeNotice(newest));
   }
 
-  /** R18: a new list of members is chosen. The stream of a member that has left it ends. */
+  /** R18: sends the newly chosen list of members, or ends the stream if its sender is no longer allowed to connect. */
   onMembers(): void {
     const refusal = this.#findRefusal();
     if (refusal === undefined) this.#sendMembers(undefined);
     else this.fail(refusal);
   }
 
-  /** The list goes past the window, because nobody would ask for it again. */
+  /**
+   * Sends the list of members directly, bypassing the bounded queue: if it were dropped, nothing would request it
+   * again.
+   */
   #sendMembers(welcome: Welcome | undefined): void {
     const { chosen } = this.#ports.members();
     this.#stream.send(this.#protocol.encodeWelcome(welcome, chosen.number === 0 ? undefined : chosen));
@@ -143,7 +153,10 @@ export class MemberStream<Frame extends Pulsed, Message> implements Listener<Buf
     return this.#ports.members().findRefusal({ role: this.#protocol.role, id: this.#id });
   }
 
-  /** Whether the member still sends. A start whose host has vanished closes nothing, but one that runs sends a frame every tick. */
+  /**
+   * Whether a frame arrived within the last three ticks. A running member sends one every tick, whereas a vanished host
+   * leaves its connection open but silent.
+   */
   get isHeard(): boolean {
     return this.#ports.clock.now() - this.heardAt < 3 * this.#ports.timing.tickMs;
   }
@@ -165,8 +178,10 @@ export class MemberStream<Frame extends Pulsed, Message> implements Listener<Buf
   }
 
   /**
-   * Members hear of a new configuration some syncs before its acceptors vote. A refusal would cost them a warning and a random
-   * wait, so their hello is tried again for a while. Each try counts: a learner's record must be seen before any vote (R5).
+   * Validates the hello and opens the stream. Proposers and learners learn of a new configuration a few syncs before
+   * its acceptors can vote. A refusal would cost them a warning and a random backoff, so an UNAVAILABLE hello is
+   * retried here for a while. Each retry runs all checks again, because a learner's record of this disk must be
+   * examined before the first vote (R5).
    */
   #onHello(frame: Frame, since: number): void {
     const { clock, timing } = this.#ports;
@@ -199,7 +214,10 @@ export class MemberStream<Frame extends Pulsed, Message> implements Listener<Buf
     }
   }
 
-  /** The newest configuration, if the hello names an earlier one. Throws UNAVAILABLE if it names a later one. */
+  /**
+   * Returns the newest configuration if the hello names an older one. Throws UNAVAILABLE if the hello names a newer
+   * one.
+   */
   #newerThan(header: Header): Configuration | undefined {
     checkHeader(header, { ...this.#ports.expected, hasChanged: true }, [this.#protocol.role], this.#stream);
     const newest = this.#ports.later();
@@ -209,7 +227,10 @@ export class MemberStream<Frame extends Pulsed, Message> implements Listener<Buf
     throw new SynodError('UNAVAILABLE', `this acceptor has not heard of configuration ${theirs} yet`);
   }
 
-  /** A heartbeat says nothing of the acceptor's state, so it waits for no sync. While none comes, the acceptor sends its own. */
+  /**
+   * Echoes a heartbeat. The echo reveals no acceptor state, so it does not wait for a sync. If heartbeats stop
+   * arriving, a timer keeps sending heartbeat 0.
+   */
   #echo(heartbeat: number): void {
     this.#cancelTimer();
     this.#cancelTimer = this.#ports.clock.after(1.5 * this.#ports.timing.tickMs, () => this.#echo(0));

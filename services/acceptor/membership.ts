@@ -1,6 +1,7 @@
 /**
- * Runs the roster machine (R5): reads and writes its state, carries its questions to the other acceptors, and opens the gate
- * that everything but introductions waits at.
+ * Decides whether this disk may vote, by running the roster state machine (R5). This file persists that machine's state
+ * and exchanges its introductions with the other acceptors. Until the machine allows voting, `admit` refuses every
+ * request except introductions.
  */
 import { assertNever } from '../../shared/base/assert.ts';
 import { messageOf, SynodError } from '../../shared/base/errors.ts';
@@ -39,17 +40,20 @@ export interface MembershipPorts {
   readonly save: (state: RosterState) => Promise<void>;
   /** Introduces this acceptor to another one. */
   readonly ask: (to: number, introduction: Introduction) => Promise<IntroductionAnswer>;
-  /** From now on this acceptor may promise, vote and answer reads. */
+  /** Called once this acceptor may promise, vote and answer reads. */
   readonly onVoting: () => void;
-  /** The process must end, once what was answered before has left. */
+  /** Called when this disk must not vote. The process must end, after the replies already produced have been sent. */
   readonly onRefused: (refusal: Refusal, finding?: Finding) => void;
   /** The state cannot be made durable, or an invariant broke: the process must end at once (R4). */
   readonly onFatal: (error: unknown) => void;
 }
 
-/** A roster that found no space is written again after this. Milliseconds. */
+/** Delay before retrying a roster write that failed for lack of space, in milliseconds. */
 const SAVE_AGAIN_MS = 250;
-/** An empty disk is worth a warning after this; in a new cluster, init usually comes sooner. Milliseconds. */
+/**
+ * A warning is logged if the disk is still empty this many milliseconds after the start. In a new cluster, init usually
+ * runs sooner.
+ */
 const EMPTY_WARN_MS = 10_000;
 
 interface Waiter {
@@ -64,16 +68,16 @@ export class Membership {
   readonly #shortage: Shortage;
   readonly #asked = new Map<number, Waiter>();
   readonly #asking = new Set<Promise<void>>();
-  /** Why the last question to an acceptor failed. */
+  /** For each acceptor, the error of the last introduction sent to it, if that failed. */
   readonly #failures = new Map<number, string>();
-  /** The learners that were refused for another roster. */
+  /** The learners that were refused because they know a different roster. Each is logged only once. */
   readonly #foreign = new Set<number>();
   #token = 0;
-  /** When to warn if the disk is still empty; never before the start, or a second time. */
+  /** When to warn if the disk is still empty. Infinity before the start, and after the one warning. */
   #warnAt = Infinity;
   #stopping = false;
   #isClosed = false;
-  /** The write that is under way, or the last one. */
+  /** The roster write in progress, or the last one. */
   #saving: Promise<void> = Promise.resolve();
 
   constructor(settings: RosterSettings, ports: MembershipPorts) {
@@ -87,24 +91,24 @@ export class Membership {
     return this.#keeper.standing;
   }
 
-  /** This start of the acceptor. */
+  /** This acceptor's current introduction: its disk, roster, start number and journal position. */
   get present(): Introduction {
     return this.#keeper.present;
   }
 
-  /** What others should remember if this start reports `position`. */
+  /** Returns the record that other members should keep of this start, once it has reported `position`. */
   recordAt(position: number): Remembered {
     return this.#keeper.recordAt(position);
   }
 
-  /** Why this acceptor does not take part; undefined if it does. */
+  /** Why this acceptor may not promise or vote; undefined if it may. */
   get refusal(): Refusal | undefined {
     if (this.#stopping) return { kind: 'stopping' };
     const { standing } = this;
     return standing.kind === 'speaking' ? undefined : standing.refusal;
   }
 
-  /** The same for an operator, with the acceptors that it cannot reach. */
+  /** `refusal` as text for an operator, followed by the errors of the acceptors that cannot be reached. */
   get silentBecause(): string | undefined {
     const { refusal } = this;
     if (refusal === undefined) return undefined;
@@ -112,13 +116,16 @@ export class Membership {
     return [explain(this.#settings, refusal), ...failures.map(([id, why]) => `acceptor ${id}: ${why}`)].join('; ');
   }
 
-  /** R5: promises, votes and reads pass here. */
+  /** R5: throws UNAVAILABLE unless this acceptor may promise, vote and answer reads. */
   admit(): void {
     const { refusal } = this;
     if (refusal !== undefined) throw unavailable(this.#settings, refusal);
   }
 
-  /** First, once. `position` is the newest one found on the disk. A majority of each group of `learners` must answer before it speaks. */
+  /**
+   * Starts the roster machine. Call it once, before anything else. `position` is the newest journal position on disk.
+   * `learners` has one array of ids for each group, and a majority of each must connect before the acceptor votes.
+   */
   start(state: RosterState, position: number, learners: readonly (readonly number[])[] = []): void {
     this.#warnAt = this.#ports.clock.now() + EMPTY_WARN_MS;
     this.#step({ kind: 'started', state, position, learners });
@@ -132,30 +139,34 @@ export class Membership {
       this.#ports.log.warn({ reason: this.silentBecause }, 'this acceptor waits with an empty disk');
   }
 
-  /** Init hands over the first roster. */
+  /** Stores the cluster's first roster, which init sends. */
   initialise(disks: Disks): void {
     this.#step({ kind: 'initialise', disks });
   }
 
-  /** Another acceptor introduces itself; answered whatever this one's own standing. */
+  /**
+   * Answers another acceptor's introduction, even while this acceptor may not vote. With `isDoubted`, the caller's
+   * identity is unconfirmed, and nothing that it reports is recorded.
+   */
   introduce(introduction: Introduction, isDoubted = false): Promise<IntroductionAnswer> {
     return new Promise((done, failed) => {
       const token = this.#token++;
       this.#asked.set(token, { done, failed });
       this.#step({ kind: isDoubted ? 'asked-in-doubt' : 'asked', introduction, token });
-      // A machine that was closed, or that refused, answers nothing more.
+      // A closed or refused roster machine will never reply, so fail the call instead of leaving it pending.
       if (this.#isClosed || this.standing.kind === 'refused') this.#failAsked();
     });
   }
 
   /**
-   * R5: lets a learner in. What it remembers may prove that this disk is older than it once was, which ends the process. Throws
-   * FAILED_PRECONDITION for a learner of another roster, and UNAVAILABLE as `admit` does.
+   * R5: checks a learner's hello. The learner's record may prove that this disk was rolled back, which ends the
+   * process. Throws FAILED_PRECONDITION if the learner knows a different roster, and UNAVAILABLE as `admit` does.
    */
   admitLearner(greeting: Greeting): void {
     const { learner, roster } = greeting;
     const mine = disksOf(this.present.roster);
-    // The record of such a learner is about another disk, and says nothing against this one.
+    // Refuse a learner with a different roster before the rollback check: its record describes another disk, and proves
+    // nothing about this one.
     if (roster !== undefined && mine !== undefined && !sameDisks(roster, mine)) {
       const reason = foreignLearner(roster, mine);
       if (!this.#foreign.has(learner)) this.#ports.log.error({ learner, reason }, 'a learner is refused');
@@ -167,7 +178,10 @@ export class Membership {
     this.admit();
   }
 
-  /** This start no longer waits for the learners that leave the cluster. Returns whether it waited for one of them. */
+  /**
+   * Stops waiting for the learners that are being removed from the cluster. Returns whether this start was waiting for
+   * any of them.
+   */
   excuse(isLeaving: (learner: number) => boolean): boolean {
     const learners = this.#keeper.missingLearners.filter(isLeaving);
     if (learners.length > 0) this.#ports.log.warn({ learners }, 'an operator has this start go on without learners');
@@ -175,23 +189,23 @@ export class Membership {
     return learners.length > 0;
   }
 
-  /** R17: its configuration is closed. */
+  /** R17: tells the roster machine that a newer configuration has replaced this one. */
   onClosed(): void {
     this.#step({ kind: 'closed' });
   }
 
-  /** From now on nothing but introductions is answered. */
+  /** Begins the shutdown: from now on `admit` refuses all requests, and only introductions are answered. */
   silence(): void {
     this.#stopping = true;
   }
 
-  /** Tells the others how far the journal came. Resolves when they answered or cannot be reached. */
+  /** Reports the synced journal position to the other acceptors. Resolves when each has answered or failed. */
   async announce(): Promise<void> {
     this.#step({ kind: 'announce', position: this.#ports.position() });
     await Promise.all(this.#asking);
   }
 
-  /** Waits for the write that is under way, and begins no other: the files of the roster may be deleted next. */
+  /** Waits for the roster write in progress and starts no other, so that the caller may delete the roster's files. */
   async close(): Promise<void> {
     this.silence();
     this.#isClosed = true;
@@ -232,7 +246,10 @@ export class Membership {
     }
   }
 
-  /** Without space nothing is lost but time: the old state stands, nothing that depends on the new one was said, and the next waits. */
+  /**
+   * Writes the roster state, and retries while space or descriptors are lacking. Waiting is safe: the old file is
+   * intact, no message that depends on the new state has been sent, and later writes wait for this one.
+   */
   #save(effect: RosterEffect & { kind: 'persist' }): void {
     const { save, clock, onFatal } = this.#ports;
     this.#saving = save(effect.state).then(
@@ -257,7 +274,8 @@ export class Membership {
         this.#step({ kind: 'answered', from: to, answer });
       },
       (error: unknown) => {
-        // It runs, and has no part in this configuration (R17): it is a standby, which says so itself, or has deleted a closed journal.
+        // NOT_FOUND deserves no warning. The peer is running but has no journal for this configuration (R17): it is a
+        // standby, which logs that itself, or has deleted the closed journal.
         const level = error instanceof SynodError && error.code === 'NOT_FOUND' ? 'info' : 'warn';
         this.#noteFailure(to, messageOf(error), level);
       },
@@ -267,7 +285,7 @@ export class Membership {
   }
 
   #noteFailure(to: number, why: string, level: 'info' | 'warn'): void {
-    // The same again, four times a second, helps nobody.
+    // Log an error only when it changes, because introductions are retried four times a second.
     if (this.#failures.get(to) === why) return;
     this.#failures.set(to, why);
     this.#ports.log[level]({ acceptor: to, error: why }, `acceptor ${to} does not answer an introduction`);
@@ -299,7 +317,7 @@ export class Membership {
   }
 }
 
-/** What a caller is told by an acceptor that does not take part. */
+/** Builds the UNAVAILABLE error that callers get from an acceptor that may not vote. */
 export function unavailable(own: Pick<RosterSettings, 'acceptor' | 'disk'>, refusal: Refusal): SynodError {
   return new SynodError('UNAVAILABLE', forCaller(own, refusal));
 }

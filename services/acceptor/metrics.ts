@@ -1,4 +1,4 @@
-/** The metrics of an acceptor: notes of its machine, its journal and its streams. */
+/** The Prometheus metrics of an acceptor, fed by its state machine, journal and streams. */
 import { reasonOf } from './core.ts';
 import type { Purpose, RejectReason } from '../../shared/paxos/messages.ts';
 import type { ZoneRisk } from '../../shared/membership/zones.ts';
@@ -11,11 +11,11 @@ const PHASES = ['prepare', 'accept', 'any'] as const satisfies readonly (Phase |
 const REASONS = [
   ...(['ballot', 'led', 'floor', 'space', 'logs', 'ended'] as const),
   ...(['round', 'busy', 'conflict', 'ahead', 'not-open'] as const),
-  // Several values at one fast ballot, which is no fault.
+  // Proposers sent different values at the same fast ballot, which is normal in Fast Paxos.
   'collision',
 ] as const satisfies readonly (RejectReason | 'collision')[];
 
-/** Values that are read when metrics are scraped. */
+/** The help text of each gauge. Gauges are evaluated when metrics are scraped. */
 const GAUGES = {
   journal_bytes: 'Size of the journal on disk, including preallocated space',
   journal_bytes_max: 'Size of the journal above which new slots are refused (journal.bytes.max)',
@@ -41,7 +41,7 @@ export type Gauges = Readonly<Record<keyof typeof GAUGES, () => number>>;
 
 export type AcceptorMetrics = ReturnType<typeof acceptorMetrics>;
 
-/** Creates every series, at zero. */
+/** Registers the acceptor's metrics with all series at zero, and returns the functions that update them. */
 export function acceptorMetrics(metrics: Metrics) {
   const syncs = metrics.histogram('synod_acceptor_fsync_seconds', 'Time to make a journal record durable', {});
   const entries = metrics.histogram(
@@ -68,7 +68,9 @@ export function acceptorMetrics(metrics: Metrics) {
     gauges: (of: Gauges): void => {
       metrics.gauges(GAUGES, of);
     },
-    /** `risks` gives each zone with what the cluster would lack without it. */
+    /**
+     * Registers the zone gauge. `risks` maps each zone to what the cluster would lose with it; undefined means nothing.
+     */
     zones: (risks: () => ReadonlyMap<string, ZoneRisk | undefined>): void => {
       metrics.gaugesOf(
         'synod_acceptor_zone_may_fail',
@@ -111,12 +113,12 @@ const ACTIVITY: ActivityNames = {
   times: { fsync: ['synod_acceptor_fsync_seconds', {}] },
 };
 
-/** What a status shows of these. */
+/** Returns the counters and latencies that the Status response includes. */
 export function acceptorActivity(metrics: Metrics): Promise<ActivityNow> {
   return metrics.activity(ACTIVITY);
 }
 
-/** Unary calls by what came of them. */
+/** Returns a callback that records the latency of a unary call, by method and by success or failure. */
 export function callMetrics(metrics: Metrics): (method: string, code: number, ms: number) => void {
   const methods = [
     'Prepare',

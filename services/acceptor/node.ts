@@ -1,8 +1,9 @@
 /**
- * Runs an acceptor over a journal: persist before send, in this one place (R3).
+ * Connects the acceptor's state machine to its journal. This is the one place that enforces "durable before sent" (R3).
  *
- * Every message carries the position of the newest journal entry at the time it was made, and is held until that is synced:
- * whatever it depends on, duplicates, catch-up reads and promises included, was appended before it.
+ * Each outgoing message is tagged with the newest journal position at the time it was produced, and is held until that
+ * position is synced. Whatever the message depends on was appended before it, so the rule also covers repeated answers,
+ * fetched votes and promises.
  */
 import { SynodError, messageOf } from '../../shared/base/errors.ts';
 import { Fifo } from '../../shared/base/fifo.ts';
@@ -21,19 +22,19 @@ export type { Outgoing };
 
 export interface AcceptorPorts extends InboxPorts {
   readonly loads: LoadLimits;
-  /** `position` is the journal position that the message depended on, durable when this is called. */
+  /** Sends a message. `position` is the journal position that it depends on, which is durable by now. */
   readonly send: (message: Outgoing, position: number) => void;
   readonly note: (note: Note) => void;
-  /** So many journal entries became durable together. */
+  /** Called after each sync with the number of journal entries that it made durable. */
   readonly recorded?: (count: number) => void;
-  /** Told of all that comes in, happens and leaves, while somebody follows it. */
+  /** Records incoming events, notes and outgoing messages while a client is following the trace. */
   readonly trace?: AcceptorTrace | undefined;
 }
 
 interface Held {
   readonly position: number;
   readonly effect: Outgoing | (AcceptorEffect & { kind: 'trim' });
-  /** For the trace: what it follows from. */
+  /** The id of the trace event that caused this effect. */
   readonly cause: number;
 }
 
@@ -47,7 +48,7 @@ export class AcceptorNode {
   readonly #held = new Fifo<Held>();
   #inboxBytes = 0;
   #synced: number;
-  /** When the event came that is being handled. */
+  /** The time at which the current event's step began. */
   #stepAt = 0;
 
   constructor(machine: Acceptor, journal: Journal, ports: AcceptorPorts) {
@@ -71,7 +72,7 @@ export class AcceptorNode {
     this.#inbox.post(event);
   }
 
-  /** Messages that wait for a sync. */
+  /** Number of messages that are waiting for a sync. */
   get held(): number {
     return this.#held.length;
   }
@@ -80,7 +81,7 @@ export class AcceptorNode {
     return this.#held.length === 0 && this.#inbox.waiting === 0;
   }
 
-  /** Bytes of the values that were taken and are not written yet, wherever they wait. */
+  /** Bytes of values received but not yet written: in the inbox, waiting for a load, or in the journal's queue. */
   get queuedBytes(): number {
     return this.#inboxBytes + this.#loads.waitingBytes + this.#journal.queuedBytes;
   }

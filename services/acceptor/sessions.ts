@@ -1,6 +1,7 @@
 /**
- * Sessions of proposers: the hot path. Frames become events of the acceptor. Its answers between two syncs leave as one frame,
- * in which neighbouring votes form one range. An answer that does not fit into the window is lost, and the proposer asks again.
+ * The streams of connected proposers ("sessions"), which are the hot path. Incoming frames become events for the
+ * acceptor. All replies released by one sync leave as one frame, with consecutive votes merged into ranges. A reply
+ * that does not fit into the send queue is dropped, and the proposer retries.
  */
 import { SynodError } from '../../shared/base/errors.ts';
 import type { Configuration } from '../../shared/membership/configuration.ts';
@@ -19,7 +20,7 @@ import { MemberStream, type StreamPorts } from './member-stream.ts';
 type Link = MemberStream<ReturnType<typeof decodeSessionRequest>, FromAcceptor>;
 
 interface Session {
-  /** What the acceptor addresses its answers to. */
+  /** Identifies this session as the recipient of the state machine's replies. */
   readonly token: string;
   readonly owner: Owner;
   readonly zone: string;
@@ -37,7 +38,10 @@ export class Sessions {
   readonly #byToken = new Map<string, Session>();
   #next = 0;
 
-  /** `isAtAddress`: whether this start of a proposer answers at its listed address. Asked only if another start runs. */
+  /**
+   * `isAtAddress` returns whether this incarnation of a proposer answers at its listed address. It is called only if
+   * another incarnation with the same id is running.
+   */
   constructor(ports: StreamPorts, isAtAddress: (owner: Owner) => boolean = () => false) {
     this.#ports = ports;
     this.#isAtAddress = isAtAddress;
@@ -52,7 +56,7 @@ export class Sessions {
       yield { proposer: owner.proposer, zone, peer: link.peer, queuedBytes: link.queuedBytes, heardAt: link.heardAt };
   }
 
-  /** The proposers that are connected, and still send. */
+  /** Returns the ids of the connected proposers that have sent something recently. */
   working(): number[] {
     return [...this.#byToken.values()].flatMap(({ owner, link }) => (link.isHeard ? owner.proposer : []));
   }
@@ -86,7 +90,7 @@ export class Sessions {
     this.#byToken.get(token)?.link.write(message);
   }
 
-  /** R17: the configuration of all sessions is closed. */
+  /** R17: ends all sessions because their configuration is closed, and sends each proposer the newest one. */
   endAll(newest: Configuration): void {
     for (const { link } of this.#byToken.values()) link.dismiss(newest);
   }
@@ -95,12 +99,13 @@ export class Sessions {
     for (const { link } of this.#byToken.values()) link.onMembers();
   }
 
-  /** A proposer has one session, and the newer one counts. */
+  /** Registers a session. A proposer has at most one, so an older session is aborted. */
   #admit(session: Session): void {
     const { owner, link } = session;
     const before = [...this.#byToken.values()].find((each) => each.owner.proposer === owner.proposer);
     if (before?.owner.incarnation === owner.incarnation) {
-      // It is not gone, so it keeps the grace period of the logs that it leads.
+      // The same process has reconnected. Unregister the old session before failing it, so that the proposer is not
+      // reported as gone and keeps its leadership grace period.
       this.#byToken.delete(before.token);
       before.link.fail(new SynodError('ABORTED', `proposer ${owner.proposer}: it opened another session`, 'unknown'));
     } else if (before !== undefined) this.#displace(before, session);
@@ -108,7 +113,11 @@ export class Sessions {
     this.#ports.log.info({ ...owner, peer: link.peer }, 'a proposer connected');
   }
 
-  /** Two processes would take the session from each other without end. A start whose host vanished closes nothing, but falls silent. */
+  /**
+   * Replaces the session of another incarnation of the same proposer, if that one has gone silent or the new one
+   * answers at the listed address. Otherwise throws, because two running processes would take the session from each
+   * other for ever.
+   */
   #displace(before: Session, { owner }: Session): void {
     const isRunning = this.#ports.clock.now() - before.link.heardAt < 2 * this.#ports.timing.tickMs;
     if (isRunning && !this.#isAtAddress(owner))
@@ -135,7 +144,10 @@ export function ownerOf({ id, incarnation }: Header): Owner {
   return { proposer: id, incarnation };
 }
 
-/** R2: only its owner may use a classic ballot. At a fast ballot any proposer may propose a value. */
+/**
+ * R2: throws unless the message's ballot belongs to its sender. The exception is an Accept at a fast ballot, which any
+ * proposer may send.
+ */
 export function checkOwner(message: ToAcceptor, owner: Owner): void {
   if (message.kind === 'tell' || message.kind === 'alive') return;
   const { ballot } = message;
@@ -146,7 +158,10 @@ export function checkOwner(message: ToAcceptor, owner: Owner): void {
   );
 }
 
-/** Joins neighbouring acknowledgements to ranges. At a fast ballot each names its value, and stays. */
+/**
+ * Merges `accepted` replies for consecutive slots into one range. Replies at a fast ballot stay separate, because each
+ * identifies its value.
+ */
 function joinAccepted(messages: readonly FromAcceptor[]): readonly FromAcceptor[] {
   const out: FromAcceptor[] = [];
   for (const message of messages) {

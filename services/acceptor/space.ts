@@ -1,7 +1,8 @@
 /**
- * Who may write to a journal that fills (R14). A full journal takes no new slots and no new logs. Promises, slots in
- * flight, trimming and the log that ends other logs still get through, so it recovers by itself. Before that, each log has
- * a quota, so logs that are never trimmed stop first, and leave room for the others and for compaction.
+ * Admission control for journal space (R14). A full journal refuses new slots and new logs. It still accepts promises,
+ * slots already in flight, trimming, and the "relief" log whose commands end other logs, so it can recover by itself.
+ * Each log also has a quota, so that logs that are never trimmed are stopped first, and leave room for other logs and
+ * for compaction.
  */
 import type { Clock } from '../../shared/base/clock.ts';
 import { LIMITS, RESERVED_LOG_PREFIX } from '../../shared/base/limits.ts';
@@ -14,21 +15,30 @@ import type { Space } from '../../shared/paxos/acceptor/types.ts';
 import type { Note } from '../../shared/paxos/notes.ts';
 
 export interface SpaceLimits {
-  /** `journal.bytes.max` */
+  /** The `journal.bytes.max` setting. */
   readonly journalBytes: number;
-  /** `logs.max`. Logs that are restored or inherited are kept, however many they are. */
+  /** The `logs.max` setting. It limits only new logs, never those replayed from disk or copied in a reconfiguration. */
   readonly logsMax: number;
-  /** The log whose commands end other logs. */
+  /** Name of the log whose commands end other logs. It may write to a full journal, because that frees space. */
   readonly relief?: string;
 }
 
-/** What all logs may keep of the journal. With much more, compaction frees too little in time. */
+/**
+ * Fraction of the journal that the untrimmed votes of all logs may fill together. Much more, and compaction could not
+ * free space in time.
+ */
 const SHARED = 9 / 16;
-/** The quota of a log that learners trim, whatever the others keep. */
+/** Minimum quota of each log, as a fraction of the journal, however much the other logs use. */
 const LEAST = 1 / 1024;
-/** Those add up. Beyond this, a client's log that was never trimmed has none. */
+/**
+ * The minimum quotas of many logs add up. Once untrimmed votes exceed this fraction of the journal, a client's log that
+ * has never been trimmed loses its minimum.
+ */
 const CROWDED = 3 / 5;
-/** The quota of the log that ends other logs, and the last bytes of the journal, which only that log may use. */
+/**
+ * `RELIEF` is the quota of the log that ends other logs, as a fraction of the journal. The journal's last
+ * `RELIEF_BYTES` are reserved for that log.
+ */
 const RELIEF = 1 / 16;
 export const RELIEF_BYTES = 256 * 1024;
 
@@ -49,16 +59,18 @@ export class JournalSpace implements Space {
 
   whyNoLog(name: string, state: AcceptorState): 'logs' | 'space' | undefined {
     if (name === this.limits.relief) return undefined;
-    // Synod's own logs have a limit of their own, so that the logs of clients cannot keep them out.
+    // Synod's internal logs have a separate limit, so that client logs cannot crowd them out.
     if (name.startsWith(RESERVED_LOG_PREFIX)) return state.totals.own < LIMITS.ownLogsMax ? undefined : 'logs';
     if (state.logCount >= this.limits.logsMax) return 'logs';
-    // It would get no vote, and its promise would count as a log for ever.
+    // Refuse a new log while the journal is full. It could get no vote, but its promise would count against `logs.max`
+    // for ever.
     return this.journal.hasRoom ? undefined : 'space';
   }
 
   mayGrow(log: LogRecord, slot: number, state: AcceptorState): boolean {
     if (this.#isRelief(log)) return true;
-    // The slot may have a vote already, here or elsewhere, and reads wait until it is chosen (R13).
+    // Exempt from the quota a slot that may already have a vote, here or at another acceptor, because linearizable
+    // reads block until it is chosen (R13).
     const isBegun = slot <= log.highest || slot < log.asked;
     return this.journal.hasRoom && (isBegun || !this.isOverQuota(log, state));
   }
@@ -68,7 +80,10 @@ export class JournalSpace implements Space {
     return relief === undefined || this.#isRelief(log) ? 0 : Math.min(RELIEF_BYTES, journalBytes * LEAST);
   }
 
-  /** A log may keep four times what is left of the shared part: one alone gets 45 % of the journal, the next 9 %, and so on. */
+  /**
+   * A log's quota is four times the unused part of `SHARED`. So one growing log gets 45 % of the journal, the next 9 %,
+   * and so on.
+   */
   isOverQuota(log: LogRecord, { totals: { liveWeight } }: AcceptorState): boolean {
     const { journalBytes } = this.limits;
     if (this.#isRelief(log)) return false;
@@ -77,7 +92,7 @@ export class JournalSpace implements Space {
     return log.index.weight > Math.max(journalBytes * LEAST, 4 * (journalBytes * SHARED - liveWeight));
   }
 
-  /** Whether the logs keep all of the shared part. */
+  /** Whether untrimmed votes exceed the `SHARED` fraction of the journal. */
   isTight({ totals }: AcceptorState): boolean {
     return totals.liveWeight > this.limits.journalBytes * SHARED;
   }
@@ -87,14 +102,16 @@ export class JournalSpace implements Space {
   }
 }
 
-/** Tells the operator when the journal, the limit of logs or a quota refuses work, and when that is over. */
+/**
+ * Logs a warning when a full journal, `logs.max` or a log's quota causes rejections, and again when the shortage ends.
+ */
 export class SpaceWarnings {
   readonly #space: JournalSpace;
   readonly #state: AcceptorState;
   readonly #journal: Shortage;
   readonly #logs: Shortage;
   readonly #quota: Shortage;
-  /** The logs that were refused last at the limit of logs, and for their quota. */
+  /** The last log that was refused because of `logs.max`, and the last one refused because of its quota. */
   #unborn: string | undefined;
   #overQuota: string | undefined;
 
@@ -118,7 +135,7 @@ export class SpaceWarnings {
     }
   }
 
-  /** Call it now and then. */
+  /** Re-evaluates the shortages, and ends those that are over. Call it periodically. */
   check(): void {
     const [space, state] = [this.#space, this.#state];
     if (space.journal.hasRoom) this.#journal.end();

@@ -1,4 +1,7 @@
-/** The trace of an acceptor: messages received, what the machine did with them, and what was sent once it was durable (R3). */
+/**
+ * Records an acceptor's trace: the messages received, the state machine's decisions, and the messages sent after each
+ * sync (R3).
+ */
 import { Fifo } from '../../shared/base/fifo.ts';
 import type { AcceptorEvent } from '../../shared/paxos/acceptor/acceptor.ts';
 import { BALLOT_ZERO, isFast } from '../../shared/paxos/ballot.ts';
@@ -9,18 +12,21 @@ import { firstValue, recordMessage } from '../../shared/trace/messages.ts';
 import { LEARNERS, proposer, recordNote } from '../../shared/trace/role-trace.ts';
 import type { TraceDraft, Tracer } from '../../shared/trace/tracer.ts';
 
-/** Number of proposers' tokens that are kept; a reply follows soon. */
+/** Maximum size of `#askers`. It can be small, because a reply follows soon after its request. */
 const ASKERS_MAX = 256;
 
 export class AcceptorTrace {
   readonly tracer: Tracer;
   readonly #learnerOf: (token: string) => number | undefined;
-  /** The proposer behind each token, the most recent one last. A fast ballot does not name its user. */
+  /**
+   * The proposer id for each recent token, in LRU order. It is needed because a fast ballot does not identify the
+   * proposer that uses it.
+   */
   readonly #askers = new Map<string, number>();
   /** The sender of the Accept that is being handled, and the value in it. */
   #asked: Pick<TraceDraft, 'peer' | 'value'> = {};
   #cause = 0;
-  /** Votes and promises that wait for the disk. */
+  /** Notes of votes and promises that are not durable yet. */
   readonly #unsynced = new Fifo<{ readonly note: Note; readonly position: number; readonly since: number }>();
 
   /** `learnerOf`: returns the learner that a token stands for. */
@@ -33,7 +39,10 @@ export class AcceptorTrace {
     return this.tracer.isOn;
   }
 
-  /** The event that is being handled, as the cause of later ones. 0 while no one follows. */
+  /**
+   * The trace id of the event being handled, to be recorded as the cause of later events. 0 while nobody follows the
+   * trace.
+   */
   get cause(): number {
     return this.tracer.isOn ? this.#cause : 0;
   }
@@ -58,28 +67,33 @@ export class AcceptorTrace {
     recordNote(this.tracer, note, { ...(isOfNobody ? this.#asked : {}), cause: this.#cause });
   }
 
-  /** For the recent past, whether or not anybody follows. A vote or a promise counts once the journal is durable up to `position`. */
+  /**
+   * Adds a note to the recent history, which is recorded even if nobody follows the trace. A vote or promise is added
+   * only once the journal is durable up to `position`.
+   */
   remember(note: Note, position: number, since: number): void {
     if (note.kind === 'voted' || note.kind === 'promised') this.#unsynced.push({ note, position, since });
     else this.tracer.recent.note(note);
   }
 
-  /** A message is sent; `cause` is the value of `cause` when it was created. */
+  /** Records an outgoing message. `cause` is the value that `this.cause` had when the message was produced. */
   sent(outgoing: Outgoing, cause: number): void {
     if (outgoing.kind === 'reply') {
       const { to, message } = outgoing;
-      // Another acceptor has asked, to inherit the log.
+      // A promise at ballot zero is a page of a state transfer to another acceptor, not a reply to a proposer. Do not
+      // trace it.
       if (message.ballot === BALLOT_ZERO && message.kind === 'promised') return;
-      // A proposer can receive this without having asked, because the ballot is its own.
+      // A proposer can be sent a message that it did not request. Its token may then be unknown, but the ballot is its
+      // own.
       const peer = proposer(this.#askers.get(to) ?? message.ballot.proposer);
       recordMessage(this.tracer, 'sent', peer, message, { cause });
     } else if (outgoing.kind === 'publish') recordMessage(this.tracer, 'sent', LEARNERS, outgoing.votes, { cause });
-    // An answer whose stream has ended is dropped, and must not look like a message to all learners.
+    // Skip a reply whose stream has ended. It is dropped, and would otherwise be traced as a message to all learners.
     else if (outgoing.kind === 'reply-learner' && this.#learnerOf(outgoing.to) !== undefined)
       recordMessage(this.tracer, 'sent', this.#learner(outgoing.to), outgoing.message, { cause });
   }
 
-  /** The journal is durable up to this position; `count` entries are new. */
+  /** Records that a sync made `count` more entries durable, up to `position`. */
   synced(position: number, count: number): void {
     if (this.isOn) this.tracer.record({ kind: 'synced', first: position, count });
     for (

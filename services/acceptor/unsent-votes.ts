@@ -1,6 +1,6 @@
 /**
- * The durable votes that one learner has not been sent yet. A message wakes the learner, and that costs more than all
- * the rest of a vote. So votes gather, unless somebody waits for them at the learner.
+ * The durable votes that have not been sent to one learner yet. Waking the learner with a message costs more than all
+ * other work for a vote, so votes are batched unless a client is waiting for them at that learner.
  */
 import { Batch } from '../../shared/base/batch.ts';
 import { LIMITS } from '../../shared/base/limits.ts';
@@ -8,23 +8,28 @@ import { isStoreLog } from '../../shared/machine/stores.ts';
 import { isFast, sameBallot } from '../../shared/paxos/ballot.ts';
 import type { Awaited, Votes } from '../../shared/paxos/messages.ts';
 
-/** More bytes of values gain nothing by waiting. */
+/** A batch is sent once its values reach this size, because further batching gains nothing. */
 const GATHERED_BYTES_MAX = 256 * 1024;
 /**
- * Values are copied to join neighbours up to so many bytes. So few bytes of a store come from every acceptor even if
- * nobody waits yet: once the votes have left without them, the next read or command may wait for a late acceptor.
+ * Consecutive votes are merged, which copies their values, up to this many bytes. A batch this small that has votes of
+ * a store always includes its values. If it left without them, the next read or command might have to wait for the one
+ * acceptor that sends values, which may be late.
  */
 const FEW_BYTES = 16 * 1024;
 /**
- * An awaited vote up to this size brings its values, and those gathered before it, from every acceptor. So any quorum
- * will do: a leader may send such a small Accept late to the acceptor that the learner has chosen for values.
+ * An awaited vote up to this size is sent with its values, and those of the whole batch, by every acceptor. The learner
+ * can then proceed with any quorum, which matters because a leader may delay such a small Accept to the acceptor that
+ * normally sends the values.
  */
 const SMALL_BYTES = 4 * 1024;
 
 export class UnsentVotes {
-  /** The logs in which the learner waits for all votes. */
+  /** The logs for which the learner has asked to get every vote without delay. */
   readonly #awaitedLogs = new Set<string>();
-  /** For each log, the end of the learner's last command. A command is applied only after all slots below, whose votes may come later. */
+  /**
+   * For each log, the slot after the last command that this learner proposed. Votes for lower slots are urgent too,
+   * even if they arrive later, because the command cannot be applied before them.
+   */
   readonly #ownEnds = new Map<string, number>();
   #votes: Votes[] = [];
   #bytes = 0;
@@ -38,14 +43,17 @@ export class UnsentVotes {
     return this.#isAwaited || this.#bytes >= GATHERED_BYTES_MAX;
   }
 
-  /** The learner's word may come after the votes that it is about, so those that have gathered count too. */
+  /**
+   * Turns immediate delivery of a log's votes on or off. The request may arrive after the votes that the learner is
+   * waiting for, so votes already batched become due as well.
+   */
   onAwaited({ log, isAll }: Awaited): void {
     if (isAll) this.#awaitedLogs.add(log);
     else this.#awaitedLogs.delete(log);
     this.#isAwaited ||= isAll && this.#votes.some((votes) => votes.log === log);
   }
 
-  /** `hasOwnCommand` says that the learner has proposed one of the values. */
+  /** Adds votes to the batch. `hasOwnCommand` is true if this learner proposed one of the values. */
   add(votes: Votes, hasOwnCommand = false): void {
     const { log, first, count, batch } = votes;
     const ownEnd = this.#ownEnds.get(log) ?? 0;
@@ -55,7 +63,10 @@ export class UnsentVotes {
     this.#isAwaited ||= hasOwnCommand || first < ownEnd || this.#awaitedLogs.has(log);
   }
 
-  /** `wantsValues`: the learner has chosen this acceptor as the one that sends them. */
+  /**
+   * Empties the batch and returns its votes. `wantsValues` is true if the learner has selected this acceptor to send it
+   * the values.
+   */
   take(wantsValues: boolean): Votes[] {
     const isSmall = (this.#votes.at(-1)?.batch?.bytes.length ?? 0) <= SMALL_BYTES;
     const isFewOfStore = this.#bytes <= FEW_BYTES && this.#votes.some(({ log }) => isStoreLog(log));
@@ -67,7 +78,7 @@ export class UnsentVotes {
   }
 }
 
-/** Neighbours form one range, which a learner counts and applies as one. */
+/** Merges votes for consecutive slots into ranges, which a learner counts and applies as a unit. */
 function joined(all: readonly Votes[], withValues: boolean): Votes[] {
   const out: Votes[] = [];
   let batches: Batch[] = [];
@@ -93,7 +104,10 @@ function joined(all: readonly Votes[], withValues: boolean): Votes[] {
   return out;
 }
 
-/** At a fast ballot each vote keeps the identity of its value (R9). */
+/**
+ * Whether `next` can be merged into the preceding votes. Votes at a fast ballot are never merged, because each must
+ * identify its value (R9).
+ */
 function continues({ log, first, count, ballot }: Votes, next: Votes): boolean {
   return log === next.log && first + count === next.first && sameBallot(ballot, next.ballot) && !isFast(ballot);
 }

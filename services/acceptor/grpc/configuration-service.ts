@@ -1,4 +1,4 @@
-/** The methods of ConfigurationService over an acceptor (R17). */
+/** Implements the gRPC ConfigurationService, which reads and changes the set of acceptors (R17). */
 import { shortened, SynodError } from '../../../shared/base/errors.ts';
 import type { Configurations } from '../reconfiguration/configurations.ts';
 import type { Newcomer } from '../../../shared/reconfiguration/plan.ts';
@@ -55,7 +55,8 @@ export function configurationService(
   return service(METHODS, {
     get: ({ header }, call) => {
       anybody(header, call);
-      // Anybody may ask, and each answer costs a call to every acceptor, with a member's rights.
+      // Concurrent requests share one result, because any client may call Get and each result costs a member-priority
+      // call to every acceptor.
       return (getting ??= onGet(own).finally(() => (getting = undefined)));
     },
     plan: (request, call) => {
@@ -64,7 +65,7 @@ export function configurationService(
     },
     change: async ({ header, successor, ifReached }, call) => {
       anybody(header, call);
-      // The caller's port is a matter of chance.
+      // Record who made the change: the certificate's name, or else the caller's host without its ephemeral port.
       const by = shortened(call.hasCertificate ? call.source : call.peer.replace(/:\d+$/, ''), TEXT_MAX);
       const chosen = await own.changes.change(readConfiguration(successor, 'successor'), by, ifReached);
       return { chosen: writeConfiguration(chosen) };
@@ -113,7 +114,7 @@ async function onPlan(
     quorum: request.quorum === '' ? undefined : readText(request.quorum, 'quorum', QUORUM_MAX),
   });
   const heard = await own.contacts.ask([...present.members, ...successor.members]);
-  // A newcomer speaks only once it is a member.
+  // A standby cannot vote until it becomes a member, so it counts as available as soon as it answers.
   const there = heard.filter(({ speaks, isMember }) => speaks || !isMember).map(({ disk }) => disk);
   const unreachable = ({ members }: Configuration): number[] =>
     idsOf({ members: members.filter(({ disk }) => !there.includes(disk)) });
@@ -135,7 +136,10 @@ function readNewcomer({ acceptor, address }: wire.Newcomer): Newcomer {
   };
 }
 
-/** R2: only its owner may use a ballot, and only members propose. */
+/**
+ * Handles phase 1 or 2 of the decree on the next configuration or list of members. The ballot must belong to the
+ * calling acceptor (R2), which must be a member.
+ */
 async function onBallot(
   own: Configurations,
   request: wire.BallotRequest,

@@ -1,6 +1,8 @@
 /**
- * Which starts of other acceptors are stored. A record of a start bars every earlier one for ever (R5), so a second process that is started
- * by mistake on a copy of an acceptor's folder would bar the real one. So a start counts only if it answers at the address in `--acceptors`.
+ * Verifies another acceptor's introduction before its start (one run of its process) is recorded here. Recording a
+ * start bars all earlier starts of that disk for ever (R5), so a second process, launched by mistake on a copy of the
+ * data directory, would lock out the real acceptor. A start is therefore recorded only if it also answers at the
+ * acceptor's address in `--acceptors`.
  */
 import { messageOf } from '../../../shared/base/errors.ts';
 import type { Named } from '../../../shared/reconfiguration/peer.ts';
@@ -14,32 +16,41 @@ import { readIntroduction } from '../../../shared/wire/codec/introduction.ts';
 import { AcceptorServiceService } from '../../../shared/wire/gen/synod/v1/acceptor_service.ts';
 
 interface Listed {
-  /** The last answer from its address. */
+  /** The introduction in the last Status response from this acceptor's address. */
   said?: Introduction;
-  /** That answer named a later configuration. */
+  /** Whether that response named a newer configuration than the one asked about. */
   isAhead?: boolean;
-  /** Why the last call failed. */
+  /** The error message of the last Status call; undefined if it succeeded. */
   trouble?: string | undefined;
   asking?: Promise<void> | undefined;
-  /** Introductions in a row that were not confirmed. */
+  /** Number of consecutive introductions that could not be confirmed. */
   doubted: number;
 }
 
-/** How long an introduction waits for it. The reply may hold an objection, which must come within `OBJECTION_MS`. Milliseconds. */
+/**
+ * How long an introduction waits for the confirming Status call, in milliseconds. It is short because the reply to the
+ * introduction may report a rollback, which must arrive within `OBJECTION_MS`.
+ */
 const WAIT_MS = 250;
-/** The first calls to an acceptor that has just started often fail, so the log hears only of this many in a row. */
+/**
+ * A warning is logged only after this many unconfirmed introductions in a row, because the first calls to a freshly
+ * started acceptor often fail.
+ */
 const DOUBTED_MAX = 8;
 
 export class ListedAcceptors {
   readonly #host: MemberPorts;
-  /** By configuration: an acceptor counts its starts in each (R17). */
+  /** State for each peer and configuration id. Starts are numbered separately in each configuration (R17). */
   readonly #listed = new WeakMap<Member, Map<string, Listed>>();
 
   constructor(host: MemberPorts) {
     this.#host = host;
   }
 
-  /** Whether the same start of the same disk answers at the address of `peer`, in this configuration. Never rejects. */
+  /**
+   * Returns whether the process at `peer`'s address has the same disk and start as the introduction, in this
+   * configuration. Never rejects.
+   */
   async confirm(told: Introduction, peer: Member, configuration: Named): Promise<boolean> {
     const listed = this.#listed.getOrInsert(peer, new Map()).getOrInsert(configuration.id, { doubted: 0 });
     listed.asking ??= this.#call(peer, listed, configuration).finally(() => (listed.asking = undefined));
@@ -49,9 +60,11 @@ export class ListedAcceptors {
       listed.doubted = 0;
       return true;
     }
-    // An empty disk becomes a standby at once (R17), and its start would not be stored anyway.
+    // No warning for an empty disk: its acceptor becomes a standby at once (R17), and its start would not be recorded
+    // anyway.
     if (told.roster.kind === 'none') return false;
-    // It may have left this configuration meanwhile, and then tells of its start in the newest one.
+    // No warning if the peer has moved on to a newer configuration: its Status then reports the start number of that
+    // one.
     if (trouble === undefined && listed.isAhead === true && said?.disk === told.disk) return false;
     const isOther = isInTime && trouble === undefined;
     if (++listed.doubted === DOUBTED_MAX || (isOther && listed.doubted === 1))
@@ -65,7 +78,7 @@ export class ListedAcceptors {
   async #call(peer: Member, listed: Listed, configuration: Named): Promise<void> {
     try {
       const request = { header: writeHeader(headerIn(this.#host.header, configuration)) };
-      // A late answer confirms the next introduction.
+      // This call may outlast `WAIT_MS`. Its result then confirms the peer's next introduction.
       const status = await peer.connection.unary(AcceptorServiceService.status, request, { timeoutMs: CALL_MS.status });
       const said = readIntroduction(status.introduction);
       if (said.acceptor !== peer.id) throw peer.wrongAddress({ role: 'acceptor', id: said.acceptor });

@@ -1,6 +1,7 @@
 /**
- * Which of two running proposers with one id is meant: the one at the address that this acceptor has for that id. The other one cannot always
- * tell, because it may not reach that address, or list its own. Nobody is called until two starts claim one id.
+ * Decides between two running proposers that claim the same id: the legitimate one answers at the address that this
+ * acceptor has for that id. The duplicate cannot always detect this itself, because it may not reach that address, or
+ * may be configured with its own. No calls are made until such a conflict occurs.
  */
 import { messageOf } from '../../../shared/base/errors.ts';
 import type { Owner } from '../../../shared/paxos/ballot.ts';
@@ -12,7 +13,7 @@ import { readHeader } from '../../../shared/wire/codec/header.ts';
 export class ListedProposers {
   readonly #findAddress: (proposer: number) => string | undefined;
   readonly #host: MemberPorts;
-  /** The start that answered last at the address of each proposer. */
+  /** For each proposer id, the incarnation that last answered at its address. */
   readonly #starts = new Map<number, string | undefined>();
   readonly #asking = new Map<number, Member>();
 
@@ -21,7 +22,10 @@ export class ListedProposers {
     this.#host = host;
   }
 
-  /** Whether this start was the last to answer at its address. If not, the address is called: a proposer repeats its hello. */
+  /**
+   * Returns whether this incarnation was the last to answer at the proposer's address. If not, calls the address in the
+   * background, so that the result is ready when the proposer retries its hello.
+   */
   isAtAddress({ proposer, incarnation }: Owner): boolean {
     if (this.#starts.get(proposer) === incarnation) return true;
     const address = this.#findAddress(proposer);
@@ -33,7 +37,7 @@ export class ListedProposers {
     for (const member of this.#asking.values()) member.close();
   }
 
-  /** Never rejects. */
+  /** Calls Status at the address, and records which incarnation answers. Never rejects. */
   async #ask(proposer: number, address: string): Promise<void> {
     const member = new Member('proposer', proposer, address, this.#host);
     this.#asking.set(proposer, member);

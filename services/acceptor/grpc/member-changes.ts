@@ -1,4 +1,7 @@
-/** The calls that change the list of members (R18), and the one with which an acceptor asks the others before. */
+/**
+ * Handlers for the calls that change the list of members (R18), and for Excuse, with which an acceptor consults the
+ * others before it removes a learner.
+ */
 import { SynodError } from '../../../shared/base/errors.ts';
 import { findMember, isSameMember } from '../../../shared/membership/member-list.ts';
 import type { MembersChange } from '../../../shared/membership/member-list.ts';
@@ -32,7 +35,7 @@ import type { MembersChanged, Needed } from '../members/removal.ts';
 import type { Configurations } from '../reconfiguration/configurations.ts';
 import type { Peers } from './peers.ts';
 
-/** By their numbers on the wire. */
+/** Indexed by the value of the protobuf enum. */
 const NEEDED: readonly Needed[] = ['holders', 'one', 'none'];
 
 export class MemberChanges {
@@ -66,7 +69,10 @@ export class MemberChanges {
     return { members: writeMembers(members), lost: [...lost], freed: [...freed], keptBecause };
   }
 
-  /** A forgotten learner may join again, because it is usual to forget a lost disk and then to start its learner on an empty one. */
+  /**
+   * Drops a learner from the list without barring it from joining again. Operators commonly forget a lost disk, and
+   * then restart its learner on an empty one.
+   */
   async forget({ learnerDisk, learner, force }: ForgetRequest): Promise<ForgetResponse> {
     const { core, members } = this.#own;
     if (core === undefined || core.gate !== undefined)
@@ -101,7 +107,10 @@ export class MemberChanges {
     return { ...answer, freed, lost: [...lost] };
   }
 
-  /** R14: one change runs at a time. Each makes every acceptor look at all its logs, in a call that goes before those of clients. */
+  /**
+   * R14: runs one change at a time. Each change makes every acceptor scan all its logs, in a call that has priority
+   * over client requests.
+   */
   #change(change: MembersChange, needed: Needed): Promise<MembersChanged> {
     if (this.#isBusy) throw new SynodError('UNAVAILABLE', 'this acceptor is working on another change: try again');
     this.#isBusy = true;

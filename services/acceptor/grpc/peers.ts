@@ -1,4 +1,4 @@
-/** The other acceptors, of whatever configuration, over gRPC. */
+/** A pool of gRPC connections to the other acceptors, in any configuration. */
 import type { Named, Peer } from '../../../shared/reconfiguration/peer.ts';
 import { CALL_MS } from '../../../shared/reconfiguration/peer.ts';
 import type { Method } from '../../../shared/rpc/methods.ts';
@@ -19,14 +19,17 @@ import {
 import { AcceptorServiceService } from '../../../shared/wire/gen/synod/v1/acceptor_service.ts';
 import { ConfigurationServiceService as Service } from '../../../shared/wire/gen/synod/v1/configuration_service.ts';
 
-/** A connection that nobody has asked for in this time is closed. Milliseconds. */
+/** A connection that has not been used for this many milliseconds is closed. */
 const UNUSED_MS = 120_000;
-/** The same if it does not stand. Former members are asked every 5 s, and a slow connection to one must last until then. Milliseconds. */
+/**
+ * Shorter idle limit, in milliseconds, for a connection that is not established. Former members are polled every 5 s,
+ * and a slow attempt to connect to one must survive until the next poll.
+ */
 const IN_VAIN_MS = 7_000;
 
 export class Peers {
   readonly #host: MemberPorts;
-  /** By id and address. */
+  /** Keyed by `id@address`. */
   readonly #members = new Map<string, { readonly member: Member; usedAt: number }>();
   #isClosed = false;
 
@@ -91,7 +94,7 @@ export class Peers {
     };
   }
 
-  /** Call it now and then. */
+  /** Closes idle connections. Call it periodically. */
   closeUnused(): void {
     const now = this.#host.clock.now();
     for (const [key, { member, usedAt }] of this.#members) {

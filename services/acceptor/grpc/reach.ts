@@ -1,4 +1,4 @@
-/** Asks the proposers and the learners which acceptors they reach. */
+/** Asks the proposers and learners over gRPC which acceptors they can reach, before an automatic reconfiguration. */
 import { messageOf } from '../../../shared/base/errors.ts';
 import type { Succession } from '../reconfiguration/changes.ts';
 import { objectionsOf, type Witness } from '../reconfiguration/objections.ts';
@@ -11,12 +11,15 @@ import { writeHeader } from '../../../shared/wire/codec/header.ts';
 import { LearnerServiceService } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
 import { ProposerServiceService } from '../../../shared/wire/gen/synod/v1/proposer_service.ts';
 
-/** For the answer of a member, which waits half as long for the acceptor. Milliseconds. */
+/**
+ * Timeout of a call to a proposer or learner, in milliseconds. That member waits half as long for the acceptor that it
+ * probes.
+ */
 const ANSWER_MS = 3_000;
 
 type Role = 'proposer' | 'learner';
 
-/** For people: why an automatic change should wait. Never rejects. */
+/** Returns human-readable reasons to postpone an automatic change; empty if there are none. Never rejects. */
 export async function objectionsTo(
   change: Succession,
   addresses: (role: Role) => ReadonlyMap<number, string>,
@@ -39,7 +42,8 @@ export async function objectionsTo(
 }
 
 function witnessOf(role: Role, { id, connection }: Member, host: MemberPorts, timeoutMs: number): Witness {
-  // As a client, which need not name a configuration: the member may not have heard of the last change.
+  // Call with a client's header, which need not name a configuration, because the member may not know of the latest
+  // change yet.
   const header = writeHeader({
     cluster: host.header.cluster,
     configuration: '',

@@ -1,4 +1,4 @@
-/** The methods of AcceptorService over an acceptor. */
+/** Implements the gRPC AcceptorService. */
 import { assert } from '../../../shared/base/assert.ts';
 import { SynodError } from '../../../shared/base/errors.ts';
 import type { CallAnswer } from '../calls.ts';
@@ -61,9 +61,12 @@ const DEFINITION = {
 
 export interface ServiceParts {
   readonly own: Configurations;
-  /** For what belongs to one configuration (R17). */
+  /**
+   * The expected header and the core of the newest configuration, for calls that are valid in only one configuration
+   * (R17).
+   */
   readonly present: Pick<StreamPorts, 'expected' | 'core'>;
-  /** For all else. */
+  /** The expected header for all other calls. */
   readonly self: Expected;
   readonly listed: ListedAcceptors;
   readonly peers: Peers;
@@ -105,7 +108,8 @@ export function acceptorService(parts: ServiceParts): ServedService {
     },
     status: async (request, call) => {
       const header = readClientHeader(request.header);
-      // An acceptor that confirms an introduction may be ahead of this one, or ask about a configuration that is closed.
+      // Another acceptor calls Status to confirm an introduction. It may be in a newer configuration, or ask about a
+      // closed one, so answer with the start number of the configuration that it names.
       const epoch = header.role === 'acceptor' ? own.epochOf(namedBy(header)) : undefined;
       checkHeader(header, epoch === undefined ? self : { ...self, hasChanged: true }, ANY_ROLE, call);
       const answer = await status();
@@ -116,7 +120,8 @@ export function acceptorService(parts: ServiceParts): ServedService {
     logs: async (request, call) => {
       anybody(request.header, call);
       const core = present.core();
-      // The answer must not say that a log does not exist, only because it is not inherited yet.
+      // During a state transfer, wait until the requested log has been copied. Otherwise the response would claim that
+      // it does not exist.
       if (core.gate !== undefined && request.log !== '') await onTip(core, request, call);
       return logsResponse(core, request, [...followers.status()], names);
     },
@@ -138,7 +143,9 @@ async function onAccept(parts: ServiceParts, request: AcceptRequest, call: Call)
   return writeAcceptResponse(answer);
 }
 
-/** Passes a proposer's message to the machine. The answer comes when everything that it depends on is durable (R3). */
+/**
+ * Passes a proposer's message to the state machine. Resolves once all state that the answer depends on is durable (R3).
+ */
 function propose(
   { present }: ServiceParts,
   header: WireHeader | undefined,
@@ -162,7 +169,7 @@ function isPhase2(answer: CallAnswer): answer is Extract<CallAnswer, { kind: 'ac
   return answer.kind === 'accepted' || answer.kind === 'rejected';
 }
 
-/** A fetch of no slots returns the ends of a log. */
+/** Returns a log's highest slot, watermark and floor, by posting a Fetch of zero slots. */
 async function onTip(core: Core, request: Pick<TipRequest, 'log'>, call: Call): Promise<TipResponse> {
   const log = logName(request.log);
   core.membership.admit();
@@ -173,7 +180,10 @@ async function onTip(core: Core, request: Pick<TipRequest, 'log'>, call: Call): 
   return { tip: writeOrNone(highest), watermark, floor };
 }
 
-/** R5: answered whatever its standing, or acceptors that start together would wait for one another. */
+/**
+ * R5: answers another acceptor's introduction, even while this acceptor may not vote yet. Otherwise acceptors that
+ * start together would wait for one another for ever.
+ */
 async function onIntroduce(
   { own, self, listed, peers }: ServiceParts,
   request: IntroduceRequest,
@@ -185,14 +195,14 @@ async function onIntroduce(
   const introduction = readIntroduction(request.introduction);
   const { endpoints } = await own.peer.awaitEpoch(named);
   const endpoint = endpoints.find(({ acceptor }) => acceptor === id);
-  // Each acceptor speaks for itself alone, and others count for nothing.
+  // An acceptor may introduce only itself, and must belong to the configuration that it names.
   if (introduction.acceptor !== id || endpoint === undefined)
     throw new SynodError(
       'FAILED_PRECONDITION',
       `acceptor ${id} introduces acceptor ${introduction.acceptor}, and the acceptors are ${endpoints.map(({ acceptor }) => acceptor).join(', ')}`,
     );
   const isConfirmed =
-    // A certificate with a number proves who speaks.
+    // A client certificate that contains a member id already proves who is calling, so no call back is needed.
     call.caller?.id !== undefined ||
     (id !== own.acceptor && (await listed.confirm(introduction, peers.member(id, own.addressOf(endpoint)), named)));
   return writeIntroduceResponse(await own.peer.introduce(named, introduction, !isConfirmed));

@@ -1,4 +1,4 @@
-/** An acceptor as a process runs it: its data directory, its core, its gRPC service, and when it is ready. */
+/** Assembles a running acceptor from its data directory, core, gRPC services and readiness checks. */
 import { RETENTION_LOG } from '../../../shared/machine/machines.ts';
 import { messageOf, SynodError } from '../../../shared/base/errors.ts';
 import { markRefused, requireUnrefused } from '../../../shared/journal/index.ts';
@@ -49,27 +49,36 @@ import { timedDisk } from './timed-disk.ts';
 import type { TimedDisk } from './timed-disk.ts';
 import { objectionsTo } from './reach.ts';
 
-/** How often connections that nobody needs any more are looked for. Milliseconds. */
+/** Interval at which idle connections to other acceptors are closed, in milliseconds. */
 const UNUSED_MS = 2_000;
-/** Other acceptors answer a call every second. One that has not for so long is shown as not connected. Milliseconds. */
+/**
+ * Another acceptor is shown as disconnected after this many milliseconds without a response. Normally it answers a call
+ * every second.
+ */
 const UNHEARD_MS = 15_000;
-/** Milliseconds of a stop for messages already received, and for reporting the journal's end to the other acceptors. */
+/**
+ * Time limits during shutdown, in milliseconds: for answering the messages already received, and for reporting the last
+ * journal position to the other acceptors.
+ */
 const DRAIN_MS = 500;
 const ANNOUNCE_MS = 300;
-/** An acceptor whose disk has not completed a sync for this long takes no part: its promises and votes wait for it. Milliseconds. */
+/**
+ * When a sync has been pending for this many milliseconds, the acceptor reports its disk as stalled and is not ready,
+ * because all promises and votes wait for that sync.
+ */
 const SYNC_MS_MAX = 5_000;
-/** An acceptor whose event loop is this late is not ready. Milliseconds. */
+/** The acceptor reports that it is not ready when its event loop lags by this many milliseconds. */
 const LAG_MS_MAX = 1_000;
 
 export interface RunningAcceptor extends RunningRole {
   readonly host: Host;
   readonly configurations: Configurations;
-  /** Its part in the newest configuration. Throws UNAVAILABLE if it has none. */
+  /** The acceptor's core in the newest configuration. Throws UNAVAILABLE if it is not a member of that one. */
   readonly core: Core;
   /** The streams of proposers and of learners. */
   readonly sessions: Sessions;
   readonly followers: Followers;
-  /** Ends at once, without a word to the other acceptors. */
+  /** Stops immediately, without draining or reporting the journal position to the other acceptors. */
   abandon(): Promise<void>;
 }
 
@@ -80,8 +89,8 @@ export interface Data {
 }
 
 /**
- * Opens the data directory and locks it. FAILED_PRECONDITION if it cannot be used, or if another process has locked it. `onLost`: the lock or
- * a segment was removed or replaced, and this process must end.
+ * Opens and locks the data directory. Throws FAILED_PRECONDITION if it is unusable or locked by another process.
+ * `onLost` is called if the lock or a segment file is later removed or replaced; the process must then end.
  */
 export async function openData(path: string, onLost: (reason: string) => void = () => undefined): Promise<Data> {
   requireComplete(path);
@@ -98,7 +107,10 @@ export async function openData(path: string, onLost: (reason: string) => void = 
   };
 }
 
-/** Starts an acceptor on a disk. Resolves when it serves; it takes part once it is a member (`/readyz`). */
+/**
+ * Starts an acceptor on a disk, and resolves once its server listens. It votes only after its membership is confirmed,
+ * which `/readyz` shows.
+ */
 export async function startAcceptor(config: AcceptorConfig, disk: Disk, ports: RolePorts): Promise<RunningAcceptor> {
   const acceptor = new AcceptorProcess(config, ports);
   try {
@@ -119,13 +131,13 @@ class AcceptorProcess implements RunningAcceptor {
   readonly #peers: Peers;
   readonly #streams: FollowerPorts;
   readonly #limits: Limits;
-  /** The settings `proposers` and `learners`. */
+  /** The addresses from the `proposers` and `learners` settings, either fixed or resolved through DNS. */
   readonly #named: Readonly<Record<'proposer' | 'learner', Directory | undefined>>;
   readonly #proposers: ListedProposers;
   readonly sessions: Sessions;
   readonly followers: Followers;
   #disk: TimedDisk | undefined;
-  /** It is there before its journals are read. */
+  /** Set before the journals are read, so that a failed start can close it. Check `#isRead` before using its state. */
   #own: Configurations | undefined;
   #isRead = false;
   #lacksSpace = false;
@@ -244,7 +256,7 @@ class AcceptorProcess implements RunningAcceptor {
     });
   }
 
-  /** Also ends what a failed start had begun. */
+  /** Stops immediately. Also releases whatever a failed `start` had opened. */
   async abandon(): Promise<void> {
     await this.#host.stop({ callsMs: 0, close: () => this.#close() });
   }
@@ -256,7 +268,10 @@ class AcceptorProcess implements RunningAcceptor {
     this.#peers.close();
   }
 
-  /** Reports to the other acceptors how far the journal came, so that an older copy of this disk is detected (R5). */
+  /**
+   * Reports the last journal position to the other acceptors, so that they can detect a restart from an older copy of
+   * this disk (R5).
+   */
   async #announce(core: Core): Promise<void> {
     try {
       await within(this.#host.clock, ANNOUNCE_MS, core.membership.announce());
@@ -285,7 +300,8 @@ class AcceptorProcess implements RunningAcceptor {
         id,
         segmentBytes,
         bytesMax: config['journal.bytes.max'],
-        // What waits for a slow disk may still have to be written above the limit, before a trim can free anything.
+        // The reserve must cover the write queue: with a slow disk, queued entries may have to be written above the
+        // limit before a trim can free anything.
         reserveBytes: segmentBytes + Math.max(segmentBytes, this.#limits.queueBytes),
         machine: { graceMs: config['leader.grace'] },
         space: { logsMax: logsMaxOf(config), relief: RETENTION_LOG },
@@ -332,7 +348,10 @@ class AcceptorProcess implements RunningAcceptor {
     return own;
   }
 
-  /** For the plan of a change. One question at a time: each takes a thread while the disk hangs. */
+  /**
+   * Polls the free disk space, which the plan of a reconfiguration reports. Only one query runs at a time, because each
+   * would block a thread while the disk hangs.
+   */
   #watchSpace({ freeBytes }: Disk): void {
     let asking: Promise<void> | undefined;
     const look = (): void => {
@@ -376,7 +395,8 @@ class AcceptorProcess implements RunningAcceptor {
         this.sessions.endAll(newest);
         this.followers.endAll(newest);
       },
-      // The other acceptors must still receive the answers that say why they disagree.
+      // Unlike `onFatal`, a refusal shuts down gracefully, so that the other acceptors still receive the responses that
+      // explain the disagreement.
       onRefused: (reason, finding) => void this.#refuse(reason, finding === 'behind'),
       onFatal: (reason, error) => {
         this.#own?.silenceForEver();
@@ -385,7 +405,10 @@ class AcceptorProcess implements RunningAcceptor {
     };
   }
 
-  /** The acceptor is silent already. */
+  /**
+   * Ends the process after its disk was refused; the acceptor has already stopped sending. With `isLasting`, first
+   * writes a marker file that makes every later start fail too.
+   */
   async #refuse(reason: string, isLasting: boolean): Promise<void> {
     if (isLasting && this.#disk !== undefined)
       await markRefused(this.#disk, reason).catch((error: unknown) => {
@@ -410,7 +433,10 @@ class AcceptorProcess implements RunningAcceptor {
     );
   }
 
-  /** Proposers and learners that are connected to another acceptor must have found this start, too. */
+  /**
+   * Builds the readiness checks. To be ready, this process must also have been found by the proposers and learners that
+   * are connected to other acceptors.
+   */
   #readiness(): Omit<RolePages, 'status'> {
     const { eventLoop } = this.#host;
     return {
@@ -434,7 +460,11 @@ class AcceptorProcess implements RunningAcceptor {
     };
   }
 
-  /** A member that copies logs votes, but depends on other disks. While it is not ready, no drain or update takes one of those away. */
+  /**
+   * Describes the progress of the state transfer; undefined if there is none. A member that is still copying can vote,
+   * but depends on the other acceptors' disks. Reporting it as not ready keeps a node drain or rolling update from
+   * taking one of those down.
+   */
   get #stillToCopy(): string | undefined {
     if (!this.#isRead) return undefined;
     const { isMember, isComplete, number, copied, logs, speaks, trouble } = this.configurations.standing;
@@ -444,7 +474,7 @@ class AcceptorProcess implements RunningAcceptor {
     return `not yet; ${done} for configuration ${number}${stuck}`;
   }
 
-  /** Why nothing becomes durable at the moment; undefined if nothing is wrong. */
+  /** A 'disk-stalled' refusal if a sync is overdue; otherwise undefined. */
   get #stall(): Refusal | undefined {
     const ms = this.#disk?.syncingMs ?? 0;
     return ms < SYNC_MS_MAX ? undefined : { kind: 'disk-stalled', ms };
@@ -477,7 +507,7 @@ class AcceptorProcess implements RunningAcceptor {
         limit: this.#limits.queueBytes,
         refused: core?.busy ?? 0,
       },
-      // Each stream has such a queue; this is the longest.
+      // Each stream has its own send queue. Report the longest.
       {
         name: 'stream.queue.bytes',
         length: Math.max(0, ...streams),
@@ -506,7 +536,7 @@ class AcceptorProcess implements RunningAcceptor {
       journal_segments: () => Math.ceil(bytes() / this.#config['journal.segment.bytes']),
       journal_queued_bytes: () => own.core?.journal.queuedBytes ?? 0,
       journal_has_room: () => Number(own.core?.journal.hasRoom ?? true),
-      // A full journal refuses all logs, and has a gauge of its own.
+      // Report 0 when the whole journal is full: all logs are refused then, and `journal_has_room` shows that.
       refused_logs: () => (own.core?.journal.hasRoom === true ? overQuota(own.core).length : 0),
       held_messages: () => own.core?.node.held ?? 0,
       logs: () => own.core?.machine.state.logCount ?? 0,
@@ -530,13 +560,16 @@ class AcceptorProcess implements RunningAcceptor {
   }
 }
 
-/** An acceptor counts no quorums. It shows the quorum system, and refuses callers that have another. */
+/**
+ * Returns the quorum system's name and canonical setting. The acceptor needs them only for its status, and to refuse
+ * callers that use a different one.
+ */
 function quorumOf({ quorum, acceptors }: AcceptorConfig): Pick<QuorumSystem, 'name' | 'setting'> {
   if (acceptors.size < ACCEPTORS_MIN) return { name: quorum, setting: quorum };
   return quorumSystem(quorum, [...acceptors.keys()]);
 }
 
-/** Plain data for a page: bytes as hex. */
+/** Converts a message to plain JSON data for `/status.json`, with bytes as hex strings. */
 function toJson(value: unknown): unknown {
   if (value instanceof Uint8Array) return Buffer.from(value).toString('hex');
   if (Array.isArray(value)) return value.map(toJson);

@@ -1,4 +1,4 @@
-/** What an acceptor says of itself to people and tools: Status, Logs, and `/status.json`. */
+/** Builds the responses of the Status and Logs calls, and of `/status.json`. */
 import type { AcceptorLogStatus } from '../../../shared/paxos/acceptor/acceptor.ts';
 import type { LogRecord } from '../../../shared/paxos/acceptor/log.ts';
 import { findSoleZone, ruleOfLog } from '../../../shared/paxos/acceptor/holders.ts';
@@ -32,13 +32,13 @@ type Journaled = Pick<Core, 'machine' | 'space'>;
 
 export interface StatusParts {
   readonly journalBytesMax: number;
-  /** The proposers and learners that are connected, and still send. */
+  /** The ids of the connected proposers and learners that have sent something recently. */
   readonly proposers: readonly number[];
   readonly learners: readonly number[];
   readonly queues: Queue[];
   readonly links: Link[];
   readonly syncMs?: number | undefined;
-  /** Why it neither promises nor votes; undefined if it does. */
+  /** Why the acceptor neither promises nor votes; undefined if it does. */
   readonly silentBecause: string | undefined;
   readonly refusal: Refusal | undefined;
 }
@@ -50,7 +50,7 @@ export function statusResponse(
 ): AcceptorServiceStatusResponse {
   const { acceptor, disk, core } = own;
   const { list } = own.members;
-  // A standby has no part in the configuration, and no starts are counted for it.
+  // A standby belongs to no configuration and has no start counter, so it reports placeholder values.
   const standby = { acceptor, disk, roster: { kind: 'none' }, start: 1, draw: 0, position: -1 } as const;
   return {
     process: host.process(),
@@ -80,7 +80,10 @@ export function statusResponse(
   };
 }
 
-/** Logs in the order of their names, from the one after `after` on. `names`: those of earlier answers. */
+/**
+ * Returns one page of logs, sorted by name and beginning after `request.after`. `names` caches the sorted names between
+ * pages.
+ */
 export function logsResponse(
   { machine: { state }, space }: Journaled,
   request: AcceptorServiceLogsRequest,
@@ -135,7 +138,10 @@ function logStatus(log: AcceptorLogStatus, whyKept: string, learners: ReadonlyMa
   };
 }
 
-/** What keeps the floor of a log from rising, for a person. */
+/**
+ * Explains to an operator why a log's trim floor cannot rise; empty if nothing holds it back. `wanted` is the number of
+ * learners that must store a slot before it is trimmed.
+ */
 export function keptBecause(log: AcceptorLogStatus, wanted: number): string {
   const end = log.highest + 1;
   if (log.floor >= end) return '';
@@ -145,20 +151,25 @@ export function keptBecause(log: AcceptorLogStatus, wanted: number): string {
   const slots = slotsText(log.floor, log.highest);
   if (isHeldBack(log.holders, wanted)) return `${slots}: the log is stopped, and goes on at too few learners`;
   if (held < wanted) {
-    // While a log is written, its last slots are always on their way to the disks.
+    // Name only the slots that too few learners have stored. In an active log those are usually just the last few,
+    // which is normal.
     const heldTo = log.holders.map((h) => h.held).sort((a, b) => b - a)[wanted - 1] ?? 0;
     const lacking = slotsText(Math.max(log.floor, heldTo), log.highest);
     return `${lacking}: held by ${held} of ${wanted} learner disks`;
   }
   const compared = `learners compare digests every ${String(CHECKPOINT_SPACING.slots)} slots`;
   const agreedTo = log.holders.map((h) => h.agreed).sort((a, b) => b - a)[wanted - 1] ?? 0;
-  // The slots since the last comparison are always kept; more than that, with one comparison under way, is worth a look.
+  // Slots since the last digest comparison are always retained, and the next comparison may be in progress. A backlog
+  // of two intervals or more suggests a problem, so its message says where agreement ends.
   return end - agreedTo < 2 * CHECKPOINT_SPACING.slots
     ? `${slots}: held by ${held} learner disks, dropped after the next comparison (${compared})`
     : `${slots}: held by ${held} learner disks, whose digests agree below slot ${agreedTo} only (${compared})`;
 }
 
-/** Whether the floor cannot rise, because the log is stopped at a learner and goes on at fewer than `wanted`. */
+/**
+ * Whether the log is stopped at some learner and fewer than `wanted` learners still apply it, so that its floor cannot
+ * rise.
+ */
 function isHeldBack(holders: Iterable<{ readonly isStopped?: boolean }>, wanted: number): boolean {
   const all = [...holders];
   const going = all.filter(({ isStopped }) => isStopped !== true).length;
@@ -173,8 +184,9 @@ export function overQuota({ machine: { state }, space }: Journaled): string[] {
 }
 
 /**
- * Which log the journal is kept for, for a person: the one with the most slots above its floor. Those that are stopped or
- * refused come first, because they wait for that person. Synod's own come last, unless the journal is full.
+ * Names, for an operator, the log that most prevents trimming the journal: the one with the most slots above its floor.
+ * Stopped and over-quota logs rank first, because they need the operator's action. Synod's internal logs rank last,
+ * unless the journal is full.
  */
 export function keptFor(core: Journaled): Pick<JournalStatus, 'keptBecause' | 'refusedLogs'> {
   const rule = core.machine.state.holderRule();
@@ -204,7 +216,7 @@ function isOwn(log: string): boolean {
   return log.startsWith(RESERVED_LOG_PREFIX);
 }
 
-/** The slots from `first` to `last`, both included. */
+/** Formats the inclusive range of slots from `first` to `last`. */
 function slotsText(first: number, last: number): string {
   return first === last ? `slot ${first}` : `slots ${first} to ${last}`;
 }

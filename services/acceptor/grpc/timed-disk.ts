@@ -1,27 +1,36 @@
-/** A disk whose syncs are timed, where they make records durable: those of the segments that the journal writes to. */
+/** Wraps a disk to measure how long the syncs of the journal's active segments take. */
 import type { Clock } from '../../../shared/base/clock.ts';
 import type { Disk, DiskFile, OpenMode } from '../../../shared/base/disk.ts';
 
 export interface TimedDisk extends Disk {
-  /** How long the oldest sync has been under way, 0 if none is. Milliseconds. */
+  /** Age of the oldest pending sync, in milliseconds; 0 if none is pending. */
   readonly syncingMs: number;
-  /** How long a sync takes now: the median of the last three, or the age of one that is overdue. Undefined before the third. */
+  /**
+   * Current sync latency in milliseconds: the median of the last three syncs, or the age of an overdue one if that is
+   * greater. Undefined until three have completed or one is overdue.
+   */
   readonly syncMs: number | undefined;
 }
 
-/** Milliseconds. */
+/** A sync that has been pending for this many milliseconds is overdue. */
 const OVERDUE_MS = 1_000;
 
-/** `segment` says whether a file of this name is part of the journal; one that is only being prepared is not. */
+/**
+ * `segment` returns whether a file name is that of a journal segment. Syncs of other files, such as a segment that is
+ * still being preallocated, are not timed.
+ */
 export function timedDisk(
   disk: Disk,
   clock: Clock,
   segment: (name: string) => boolean,
   onSync: (ms: number) => void,
 ): TimedDisk {
-  /** Names of files that were opened, by name: a segment is renamed when it is ready, and goes on with the same file. */
+  /**
+   * Whether each file opened for writing is timed, by name. Renames are tracked, because a preallocated file stays open
+   * when it is renamed to a segment.
+   */
   const opened = new Map<string, { live: boolean }>();
-  /** When each sync under way began, the oldest first. */
+  /** The start time of each pending sync, oldest first. */
   const syncs = new Set<{ readonly began: number }>();
   const recent: number[] = [];
   return {

@@ -1,4 +1,7 @@
-/** The list of members as one acceptor goes by it: who may connect, whom a start waits for, and whose disks let it trim (R18). */
+/**
+ * One acceptor's view of the list of members (R18). The list decides who may connect, which learners a start waits for,
+ * and whose stored copies allow trimming.
+ */
 import { SynodError } from '../../../shared/base/errors.ts';
 import { applyChange, findMember, isSameMember } from '../../../shared/membership/member-list.ts';
 import type { ClusterMembers, ListedMember, MemberName } from '../../../shared/membership/member-list.ts';
@@ -6,18 +9,21 @@ import { makeHolderRule } from '../../../shared/membership/zones.ts';
 import type { Voters } from '../../../shared/membership/zones.ts';
 import type { HolderRule } from '../../../shared/paxos/acceptor/holders.ts';
 
-/** `--proposers` or `--learners`: fixed addresses, or what DNS says now. */
+/** The members that `--proposers` or `--learners` names: either fixed addresses, or the current DNS result. */
 export interface NamedMembers {
   readonly members: ReadonlyMap<number, string>;
   readonly isFixed: boolean;
   /** DNS has answered at least once. */
   readonly isAsked: boolean;
-  /** DNS has answered for so long that whoever it does not name is gone. */
+  /** DNS has been answering long enough that a member missing from its results can be considered gone. */
   readonly isSettled: boolean;
   readonly trouble?: string | undefined;
 }
 
-/** An acceptor without the setting for a role lets every member of that role join. */
+/**
+ * The settings that affect the list of members. If `proposer` or `learner` is not set, any member of that role may
+ * join.
+ */
 export interface MemberSettings {
   readonly proposer?: NamedMembers | undefined;
   readonly learner?: NamedMembers | undefined;
@@ -33,14 +39,17 @@ export class ListedMembers {
   readonly settings: MemberSettings;
   readonly #recorded: () => Iterable<number>;
 
-  /** `recorded` gives the learners that the journal has on record. */
+  /** `recorded` returns the ids of the learners that are recorded in the journal. */
   constructor(chosen: ClusterMembers, settings: MemberSettings, recorded: () => Iterable<number>) {
     this.chosen = chosen;
     this.settings = settings;
     this.#recorded = recorded;
   }
 
-  /** The chosen list. Before the first is chosen, it is what the settings name, with the learners that DNS may not name just now. */
+  /**
+   * The chosen list. Until the first one is chosen, a provisional list: the members that the settings name plus, unless
+   * `--learners` is fixed, the learners in the journal, which DNS may omit for the moment.
+   */
   get list(): ClusterMembers {
     if (this.chosen.number > 0) return this.chosen;
     const { proposer, learner } = this.settings;
@@ -59,13 +68,16 @@ export class ListedMembers {
     return { role, id, address, zone: '', isPinned: false };
   }
 
-  /** Why a proposer or learner may not connect. It may if it is on the list, or if these settings will put it there. */
+  /**
+   * Returns the error for a proposer or learner that may not connect. Returns undefined if it is on the list, or if
+   * this acceptor's settings will add it.
+   */
   findRefusal(name: MemberName, list = this.list): SynodError | undefined {
     if (findMember(list, name) !== undefined) return undefined;
     const { role, id } = name;
     const named = this.#named(role);
     const isNamed = named?.members.has(id) ?? true;
-    // Scaling up on Kubernetes brings the ids of removed pods back, so DNS overrules a removal.
+    // With DNS discovery, ignore `list.removed`: scaling up on Kubernetes reuses the ids of removed pods.
     if (named?.isFixed === false) {
       const why = named.trouble ?? `if this lasts, check --id and --${role}s`;
       const text = `${role} ${id} is not on the list of members, and DNS has not named it to this acceptor yet: ${why}`;
@@ -80,20 +92,29 @@ export class ListedMembers {
     return isNamed ? undefined : new SynodError('FAILED_PRECONDITION', text);
   }
 
-  /** Whether a member came onto the list by the settings, which no longer name it. DNS does not name a learner whose node is down, so it cannot withdraw one. */
+  /**
+   * Whether a member that the settings added to the list is no longer named by them. A learner is never withdrawn
+   * through DNS, because DNS also omits a learner whose node is merely down.
+   */
   isWithdrawn({ role, id, isPinned }: ListedMember): boolean {
     const named = this.#named(role);
     if (named === undefined || isPinned || named.members.has(id)) return false;
     return role === 'learner' ? named.isFixed : named.isSettled;
   }
 
-  /** R5: whether a start waits for this learner. No list can be chosen while too many acceptors wait, so a change of the settings counts at once. */
+  /**
+   * R5: whether a starting acceptor must wait for this learner. Removing the learner from the settings takes effect at
+   * once, because no new list can be chosen while too many acceptors are waiting.
+   */
   isAwaited(learner: number): boolean {
     const member = findMember(this.list, { role: 'learner', id: learner });
     return member !== undefined && !this.isWithdrawn(member);
   }
 
-  /** DNS may name only one of three learners while the others start, so only a fixed setting proves that a single learner is meant. */
+  /**
+   * Returns the rule for how many learners must store a slot before it is trimmed. The default minimum is 1 only with a
+   * fixed `--learners`, because DNS may show just one of three learners while the others start.
+   */
   holderRule(voters: Voters | undefined, list = this.list): HolderRule {
     const { holdersMin, learner } = this.settings;
     return makeHolderRule(list, voters, holdersMin ?? (learner?.isFixed === true ? 1 : 2));

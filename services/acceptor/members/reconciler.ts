@@ -1,6 +1,6 @@
 /**
- * Keeps the list of members in step with the settings, with DNS, and with the zones and groups that members report (R18). This is how a cluster gets
- * its first list, and why scaling on Kubernetes needs no command.
+ * Keeps the list of members in line with the settings, DNS, and the zones and groups that members report (R18). This
+ * creates a cluster's first list, and lets scaling on Kubernetes work without an operator's command.
  */
 import { messageOf } from '../../../shared/base/errors.ts';
 import type { Log } from '../../../shared/base/log.ts';
@@ -32,11 +32,14 @@ export function listConnected(sessions: Sessions, followers: Followers): Connect
 
 export interface ReconcilerPorts {
   readonly log: Log;
-  /** The proposers and learners with open streams. Without this port, the acceptor proposes no list by itself. */
+  /**
+   * Returns the proposers and learners with open streams. If it is not provided, the acceptor never proposes a list by
+   * itself.
+   */
   readonly connected?: () => readonly ConnectedMember[];
 }
 
-/** The acceptor that this is a part of. */
+/** What the reconciler needs from its acceptor. */
 interface Own {
   readonly members: ListedMembers;
   readonly changes: Changes;
@@ -58,8 +61,8 @@ export class Reconciler {
   }
 
   /**
-   * The listed members that this acceptor would drop: its settings no longer name them, and they are not connected. Learners are among
-   * them only once enough of the others hold all trimmed values.
+   * The listed members that this acceptor wants to drop, because its settings no longer name them and they are not
+   * connected. Learners are included only once enough of the remaining learners store all trimmed values.
    */
   get unwanted(): MemberName[] {
     const { members, core, canVote } = this.#own;
@@ -74,8 +77,9 @@ export class Reconciler {
   }
 
   /**
-   * Call it every second. `standings` has the acceptors of the configuration that answer, this one included. An acceptor waits one tick
-   * for each before it in `position`, so that they do not all propose the same change at once.
+   * Proposes a new list if the current one is out of date. Call it every second. `standings` are the states of the
+   * reachable acceptors, including this one. `position` is this acceptor's index in the configuration; it waits that
+   * many extra ticks, so that the acceptors do not all propose the same change at once.
    */
   tick(present: Configuration, standings: readonly Standing[], position: number): void {
     const { connected, log } = this.#ports;
@@ -111,13 +115,15 @@ export class Reconciler {
       ...standings.flatMap(({ acceptor: id, zone }) => (zone === '' ? [] : ({ role: 'acceptor', id, zone } as const))),
       ...connected.filter((member) => members.findRefusal(member, list) === undefined),
     ];
-    // A member that restarts without its setting keeps its zone, or acceptors would trim what only that zone holds.
+    // A member that restarts without `--zone` keeps its recorded zone. Otherwise acceptors could trim values that are
+    // stored in only that one zone.
     const add = reported.map((member) => {
       const entry = findMember(list, member) ?? members.makeEntry(member);
       const zone = member.zone === '' ? entry.zone : member.zone;
       return { ...entry, zone, group: member.group === DEFAULT_GROUP ? undefined : member.group };
     });
-    // Settings may have a mistake, or be older than a host that is down just now, so every acceptor has to agree.
+    // Drop a member only if every acceptor wants to. One acceptor's settings may be wrong, or may predate a host that
+    // happens to be down.
     const isUnwanted = (member: MemberName): boolean =>
       present.members.every(({ disk }) =>
         standings.find((standing) => standing.disk === disk)?.unwanted.some((each) => isSameMember(each, member)),

@@ -1,6 +1,7 @@
 /**
- * An operator's change of the list of members. Values that acceptors have trimmed exist only on learners, so every acceptor is asked
- * before a learner leaves. The same question frees an acceptor that waits for that learner after a restart, and needs no quorum (R5).
+ * Carries out an operator's change of the list of members. Values that acceptors have trimmed exist only on learners,
+ * so every acceptor is asked before a learner is removed. That request also unblocks a restarted acceptor that is
+ * waiting for the learner (R5), which works even without a quorum.
  */
 import { messageOf, SynodError } from '../../../shared/base/errors.ts';
 import type { ConfigurationMember } from '../../../shared/membership/configuration.ts';
@@ -11,42 +12,54 @@ import type { Followers } from '../followers.ts';
 import type { Configurations } from '../reconfiguration/configurations.ts';
 import { findShortfall, listLost } from './shortfall.ts';
 
-/** `holders`: those that stay must meet the rule for holders. `one`: one of them must hold each value. `none`: values may be lost. */
+/**
+ * What the remaining learners must guarantee. `holders`: the full rule for trimming is met. `one`: at least one of them
+ * stores each value. `none`: nothing, so values may be lost.
+ */
 export type Needed = 'holders' | 'one' | 'none';
 
 export interface Leaving {
   readonly learners: readonly number[];
-  /** The list without them. */
+  /** The list of members after these learners are removed. */
   readonly after: ClusterMembers;
   readonly needed: Needed;
 }
 
-/** What one acceptor says to that. */
+/** One acceptor's answer to a proposed removal of learners. */
 export interface Excused {
-  /** It waited for one of these learners, and no longer does. */
+  /** Whether the acceptor's start was waiting for one of these learners, and has now stopped waiting. */
   readonly isFreed: boolean;
-  /** False while it takes no part or copies logs, because it then does not know what learners hold. */
+  /**
+   * False while the acceptor does not vote or is still copying logs, because it then does not know what the learners
+   * store.
+   */
   readonly canJudge: boolean;
-  /** For people: why the learners must stay; empty if they may leave. */
+  /** A human-readable reason why the learners must stay; empty if they may be removed. */
   readonly objection: string;
-  /** For people: what only they may hold, one line for each log. */
+  /** The slots that may exist only on these learners, as one human-readable line for each log. */
   readonly lost: readonly string[];
 }
 
 export interface MembersChanged {
   readonly members: ClusterMembers;
-  /** The acceptors that have judged the change, and those that could not. */
+  /**
+   * `judges` are the acceptors that evaluated the removal; `missing` are those that did not answer or could not
+   * evaluate it.
+   */
   readonly judges: readonly number[];
   readonly missing: readonly number[];
   readonly freed: readonly number[];
   readonly lost: readonly string[];
-  /** Why the list has not changed, although acceptors were freed; empty if it has. */
+  /**
+   * The error that prevented the change of the list after some acceptors had already stopped waiting; empty if the list
+   * changed.
+   */
   readonly keptBecause: string;
 }
 
 export type AskAcceptor = (acceptor: ConfigurationMember, leaving: Leaving) => Promise<Excused>;
 
-/** Resolves once a list with the change is chosen. It may be repeated. */
+/** Resolves once a list with the change is chosen. It is safe to repeat. */
 export async function changeMembers(
   own: Configurations,
   change: MembersChange,
@@ -66,7 +79,8 @@ export async function changeMembers(
   };
   const leaving = { learners, after: apply(own.members.list), needed };
   const update = (list: ClusterMembers): ClusterMembers => {
-    // Two removals at different acceptors must not each count on the learner that the other one removes.
+    // Fail if a concurrent change has removed a learner that this removal relied on. Otherwise two removals at
+    // different acceptors could each count on the learner that the other removes.
     const changed = apply(list);
     const isOvertaken = listedIds(leaving.after, 'learner').some((id) => !listedIds(changed, 'learner').includes(id));
     if (isOvertaken && listedIds(list, 'learner').some((id) => learners.includes(id)))
@@ -121,7 +135,7 @@ function requireEachGroup(before: ClusterMembers, after: ClusterMembers): void {
   }
 }
 
-/** This acceptor's answer to `changeMembers`. */
+/** Evaluates a proposed removal at this acceptor, and stops waiting for those learners if this start still does. */
 export function excuse(own: Configurations, followers: Followers, { learners, after, needed }: Leaving): Excused {
   const { core, members } = own;
   const isFreed = core?.membership.excuse((learner) => learners.includes(learner)) ?? false;
@@ -136,7 +150,8 @@ export function excuse(own: Configurations, followers: Followers, { learners, af
     returning === undefined
       ? findShortfall(state, rule, followers.working(), { holders: undefined, one: 1, none: 0 }[needed])
       : `learner ${returning.learner} is still connected (perhaps it is just paused), and would join again: end its process first`;
-  // Learners that still run go on reporting, and floors that rise on their word would make this answer untrue before the list is chosen.
+  // Pause trimming until the new list is chosen. The learners to be removed are still connected and reporting, and a
+  // floor raised on their reports would invalidate this answer.
   if (objection === '' && connected.length > 0) core.post({ kind: 'pause-trimming', ms: 2 * CALL_MS.ballot });
   return { isFreed, canJudge: true, objection, lost: listLost(state, rule) };
 }

@@ -1,11 +1,14 @@
-/** Which trimmed values the learners that stay would lack, if others left the list. */
+/** Works out which trimmed values the remaining learners would lack if others were removed from the list. */
 import { countMissing, counts, findSoleZone, ruleOfLog } from '../../../shared/paxos/acceptor/holders.ts';
 import type { HolderRule } from '../../../shared/paxos/acceptor/holders.ts';
 import type { AcceptorState } from '../../../shared/paxos/acceptor/state.ts';
 
 const LOST_LINES_MAX = 1_000;
 
-/** For people: a log whose trimmed values too few of these learners hold; empty if there is none. With `count`, so many holders are enough, in any zones. */
+/**
+ * Returns a message about the first log whose trimmed values are stored on too few `working` learners; empty if there
+ * is none. If `count` is given, that many learners suffice, whatever their zones.
+ */
 export function findShortfall(
   state: AcceptorState,
   ofAll: HolderRule,
@@ -28,7 +31,9 @@ export function findShortfall(
   return '';
 }
 
-/** For people: the slots that none of them is known to hold, one line for each log. */
+/**
+ * Lists the trimmed slots that no learner counted by `rule` is known to store, as one human-readable line for each log.
+ */
 export function listLost(state: AcceptorState, rule: HolderRule): string[] {
   const lost: string[] = [];
   for (const { name, floor, holders } of state.logs.values()) {

@@ -1,4 +1,7 @@
-/** What the cluster survives now, as one acceptor sees it: how many learners hold the trimmed values, and which zones may fail. */
+/**
+ * One acceptor's view of the cluster's current fault tolerance: how many learners store the trimmed values, and which
+ * zones could fail.
+ */
 import { findZoneRisk, listZones } from '../../../shared/membership/zones.ts';
 import type { ZoneRisk } from '../../../shared/membership/zones.ts';
 import { countMissing, counts, ruleOfLog } from '../../../shared/paxos/acceptor/holders.ts';
@@ -7,14 +10,18 @@ import type { AcceptorState } from '../../../shared/paxos/acceptor/state.ts';
 import type { Configurations } from '../reconfiguration/configurations.ts';
 
 /**
- * For each log, which of these learners hold all of its trimmed slots; logs with the same holders share one entry. They can be fewer
- * than the rule needs now: slots that three acceptors trimmed may be on only two disks after a change to five.
+ * Returns, for each log, those of `learners` that store all its trimmed slots. Logs with the same result share one
+ * entry. There can be fewer than the current rule requires: slots trimmed by three acceptors may be on only two disks
+ * after the cluster grows to five.
  */
 export function listHolders(state: AcceptorState, learners: readonly number[]): number[][] {
   return Array.from(findHolders(state, learners), ([, holders]) => holders);
 }
 
-/** How many further learners would have to work and catch up, for the log that lacks most. */
+/**
+ * Returns how many more learners would have to be running and caught up to satisfy the trimming rule, for the worst
+ * log.
+ */
 export function countMissingHolders(state: AcceptorState, learners: readonly number[]): number {
   return Math.max(...findHolders(state, learners).map(([rule, holders]) => countMissing(rule, holders)));
 }
@@ -33,12 +40,15 @@ function findHolders(state: AcceptorState, learners: readonly number[]): [Holder
   return [...sets.values()];
 }
 
-/** How many of these learners hold all trimmed slots of a log, for the log where they are fewest. */
+/** Returns how many of `learners` store all trimmed slots of a log, for the log with the fewest. */
 export function countCopies(state: AcceptorState, learners: readonly number[]): number {
   return Math.min(...listHolders(state, learners).map(({ length }) => length));
 }
 
-/** Each zone with its risk, given the proposers and learners that work. It is empty while this acceptor cannot tell. */
+/**
+ * Maps each zone to what the cluster would lose with it (undefined: nothing), given the ids of the working proposers
+ * and learners. The map is empty while this acceptor cannot tell.
+ */
 export function judgeZones(
   own: Configurations,
   proposer: readonly number[],

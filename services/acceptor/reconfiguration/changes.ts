@@ -1,6 +1,7 @@
 /**
- * Has a successor of the present configuration (R17) or of the list of members (R18) chosen: for an operator, to finish what another
- * acceptor began, or to replace a member whose disk is lost. It is the proposer of `shared/membership/successor.ts`.
+ * Proposes the next configuration (R17) or the next list of members (R18), in the single-decree Paxos of
+ * `shared/membership/successor.ts`. It does so on an operator's request, to finish a change that another acceptor
+ * began, or to replace a member whose disk is lost.
  */
 import { messageOf, SynodError } from '../../../shared/base/errors.ts';
 import { ballotIn, CLASSIC, sameBallot } from '../../../shared/paxos/ballot.ts';
@@ -29,9 +30,9 @@ import { plan } from '../../../shared/reconfiguration/plan.ts';
 import type { RequestedChange } from '../../../shared/reconfiguration/plan.ts';
 
 export interface ChangesOptions {
-  /** 16 hex digits that are new at each start (R2). */
+  /** 16 hex digits, new for each process start, that keep this start's ballots distinct from earlier ones (R2). */
   readonly incarnation: string;
-  /** `replace.after`, milliseconds; undefined: never. */
+  /** The `replace.after` setting in milliseconds; undefined turns automatic replacement off. */
   readonly replaceAfterMs: number | undefined;
 }
 
@@ -41,7 +42,10 @@ export interface Succession {
 }
 
 export interface ReachPorts {
-  /** For people: the proposers and learners that do not reach a newcomer, or would lose their quorum. Never rejects. Default: none. */
+  /**
+   * Returns a message for each proposer or learner that cannot reach a new acceptor, or would lose its quorum through
+   * the change. Never rejects. If not provided, nobody objects.
+   */
   readonly unreached?: (change: Succession) => Promise<readonly string[]>;
 }
 
@@ -53,17 +57,23 @@ export interface ChangesPorts extends ReachPorts {
   readonly wallNow: () => number;
 }
 
-/** Ballots that one request tries, and the longest wait between them while there is no rival. */
+/**
+ * Number of ballots that one request tries, and the initial upper bound of the random wait between them, in
+ * milliseconds.
+ */
 const TRIES = 3;
 const RETRY_MS = 200;
-/** Acceptors act by themselves this long after one another, in the order of their ids, and no more often. Milliseconds. */
+/**
+ * Stagger between acceptors for automatic changes, in milliseconds: the nth acceptor by id waits n times this long
+ * before each attempt.
+ */
 const TURN_MS = 2_000;
-/** A standby that has not answered for this long is not there any more. Milliseconds. */
+/** A standby that has not answered for this many milliseconds is considered gone. */
 const FRESH_MS = 3_000;
 
 type Granted = Register & { readonly position: number };
 
-/** What a decree follows. */
+/** Identifies a decree by the configuration and the number of the list of members whose successor it chooses. */
 interface Basis {
   readonly present: Configuration;
   readonly memberList: number;
@@ -74,21 +84,24 @@ export class Changes {
   readonly #contacts: Contacts;
   readonly #options: ChangesOptions;
   readonly #ports: ChangesPorts;
-  /** The next ballot is in the round after this one. It only rises (R2). */
+  /** The highest round used or seen. The next ballot takes the round after it, so no ballot is reused (R2). */
   #round = 0;
   /**
-   * The longest wait between ballots. It doubles with each request that is lost to a rival, because on a slow
-   * network two acceptors would otherwise interrupt each other for ever.
+   * Upper bound of the random wait between ballots. It doubles whenever a request loses to a competing proposer,
+   * because on a slow network two acceptors would otherwise preempt each other for ever.
    */
   #retryMs = RETRY_MS;
-  /** The last of its ballots that met a higher one. */
+  /** The most recent own ballot that was rejected because of a higher promise. */
   #outbid: Ballot | undefined;
   #isBusy = false;
-  /** True from the plan of an automatic replacement to its end. It keeps the next one from starting, but not an operator's change. */
+  /**
+   * True while an automatic replacement is being planned or carried out. It blocks further automatic changes, but not
+   * an operator's.
+   */
   #isReplacing = false;
-  /** Since when something is there for this acceptor to do by itself. */
+  /** When this acceptor first noticed that an automatic change is needed; undefined if none is pending. */
   #dueSince: number | undefined;
-  /** Why it could not be done the last time. */
+  /** The error of the last automatic change, so that it is not logged repeatedly. */
   #failure = '';
 
   constructor(own: Own, contacts: Contacts, options: ChangesOptions, ports: ChangesPorts) {
@@ -98,21 +111,26 @@ export class Changes {
     this.#ports = ports;
   }
 
-  /** The configuration that would follow, and the one that it follows. */
+  /**
+   * Computes the configuration that the requested change would produce, without proposing it, and returns it with the
+   * current one.
+   */
   async plan(wish: RequestedChange): Promise<{ present: Configuration; successor: Configuration }> {
     const present = this.#present();
     return { present, successor: await plan(present, wish, this.#own.listed, this.#contacts, this.#own.history) };
   }
 
   /**
-   * Resolves with the configuration once it is chosen, also if it was before. Rejects with ABORTED if another one is. After an error with
-   * an unknown outcome, the acceptors may still choose it by themselves. With `ifReached`, it rejects with FAILED_PRECONDITION if a proposer
-   * or learner objects; that is for automatic changes.
+   * Proposes `planned`, and resolves once it is chosen, or at once if it already was. Rejects with ABORTED if another
+   * successor is chosen. After an error whose outcome is unknown, the acceptors may still finish the change by
+   * themselves. Automatic changes set `ifReached`, which rejects with FAILED_PRECONDITION if a proposer or learner
+   * objects.
    */
   async change(planned: Configuration, by: string, ifReached = false): Promise<Configuration> {
     const objection = ifReached ? await this.#objectionTo(planned) : undefined;
     if (objection !== undefined) {
-      // Members that are down or have lost their disks are not heard either, and an open network would not help.
+      // The objection blames the network, but acceptors that are down or have lost their disks cause the same symptom.
+      // Probe them first, so that the more accurate error is thrown.
       await this.#reserve(planned, () => false, { probeOnly: true });
       throw objection;
     }
@@ -124,12 +142,16 @@ export class Changes {
     );
   }
 
-  /** Resolves with a chosen list that `update` leaves as it is. If another change comes first, `update` is applied to the result of that. */
+  /**
+   * Proposes `update(list)`, and resolves with the chosen list. If another change is chosen first, applies `update` to
+   * its result and tries again.
+   */
   async changeMembers(update: (list: ClusterMembers) => ClusterMembers): Promise<ClusterMembers> {
     for (;;) {
       const [basis, { list }] = [this.#basis(), this.#own.members];
       const wanted = { ...update(list), number: list.number + 1, configuration: basis.present.number };
-      // This acceptor may have missed a list that undoes the change, so only a quorum can say that nothing is left to do.
+      // Run phase 1 even if the update changes nothing. This acceptor may have missed a newer list that undoes the
+      // change, and only a quorum can rule that out.
       const isSame = list.number > 0 && hasSameContents(wanted, list);
       const chosen = await this.#decide(basis, isSame ? undefined : wanted);
       if (chosen === 'nothing') return list;
@@ -138,8 +160,9 @@ export class Changes {
   }
 
   /**
-   * Call it every second while this acceptor is a complete member. `voted`: a successor that it has voted for. If that may be
-   * chosen, nobody should have to wait for the next change to find out.
+   * Starts automatic changes. Call it every second while this acceptor is a member that has all logs. `voted` is a
+   * successor that it has voted for without learning the result. That decree is finished here, so that its outcome does
+   * not stay open until the next change.
    */
   tick(voted: Successor | undefined): void {
     if (this.#isBusy || this.#isReplacing) return;
@@ -163,8 +186,9 @@ export class Changes {
   }
 
   /**
-   * The members in whose place an acceptor with a new disk has waited for `replace.after`. A disk that was replaced does not count: its
-   * process may only be heard over an old connection, while its successor is healthy.
+   * Returns the members at whose address a standby with a new disk has been answering for `replace.after`. A disk from
+   * an earlier configuration does not count as new: its process may just be answering over an old connection while its
+   * replacement is healthy.
    */
   #lost({ number, members }: Configuration): ConfigurationMember[] {
     const { replaceAfterMs = Infinity } = this.#options;
@@ -185,7 +209,10 @@ export class Changes {
     }
   }
 
-  /** Plans to replace all these members, or else one of them: a standby that is not reached must not keep the others waiting. */
+  /**
+   * Plans to replace all these members. If that meets an objection, tries each one alone, so that one unreachable
+   * standby does not block the others.
+   */
   async #replacementOf(lost: readonly ConfigurationMember[]): Promise<Configuration> {
     const { successor } = await this.plan({ replace: lost.map(({ acceptor }) => ({ acceptor })) });
     const objection = await this.#objectionTo(successor);
@@ -207,7 +234,10 @@ export class Changes {
     return { present: this.#present(), memberList: this.#own.members.chosen.number };
   }
 
-  /** This may take seconds, again and again. So it is not done `#alone`, where it would keep an operator's change out. */
+  /**
+   * Asks the proposers and learners whether they object to the change. This can take seconds and is retried, so it runs
+   * outside `#exclusively`, where it would block an operator's change.
+   */
   async #objectionTo(planned: Configuration): Promise<SynodError | undefined> {
     const present = this.#present();
     if (planned.previous !== present.id) return undefined;
@@ -234,7 +264,8 @@ export class Changes {
     const isNew = (member: ConfigurationMember): boolean =>
       present.members[positionIn(present, member)]?.address !== member.address;
     return this.#alone(async () => {
-      // A new list of members may win the decree, and the next one is then about the same configuration.
+      // Loop because the decree may choose a new list of members instead. The configuration is then unchanged, and is
+      // proposed again in the next decree.
       for (;;) {
         const memberList = this.#own.members.chosen.number;
         const wanted = successorOf(present, { ...planned, by, atMs, memberList });
@@ -257,8 +288,9 @@ export class Changes {
   }
 
   /**
-   * Has the members of a successor make their journals. Rejects unless both of its quorums run, on the disks that it names: once it is
-   * chosen, there is no way back. `isNeeded`: members that must be among them. `probeOnly`: no journals are made.
+   * Asks the members of `successor` to create their journals. Rejects unless those that answer, with the expected
+   * disks, form a phase-1 and a phase-2 quorum, because a chosen configuration cannot be undone. Members for which
+   * `isNeeded` is true must all answer. With `probeOnly`, no journals are created.
    */
   async #reserve(
     successor: Configuration,
@@ -267,9 +299,11 @@ export class Changes {
   ): Promise<void> {
     const isMember = (member: ConfigurationMember): boolean => probeOnly && positionIn(this.#present(), member) >= 0;
     const reserve = async (member: ConfigurationMember, position: number): Promise<number> => {
-      // The first call is short, so that a host that is gone does not cost the time of the second.
+      // Probe first with a short timeout, so that a dead host does not cost the long timeout of the call that creates
+      // the journal.
       for (const reserves of probeOnly ? [false] : [false, true]) {
-        // Members would make their journals for the configuration after that one.
+        // Stop if a successor was chosen meanwhile: the members would now create journals for the configuration after
+        // that one.
         if (this.#chosenAfter(successor.previous) !== undefined) break;
         const { disk } = await this.#contacts.exchange(member, reserves);
         if (disk !== member.disk)
@@ -291,7 +325,11 @@ export class Changes {
     );
   }
 
-  /** Basic Paxos. Resolves once this acceptor knows what is chosen; without `wanted`, that may be nothing. `reserved`: a successor whose members have just answered. */
+  /**
+   * Runs Basic Paxos for one decree, and returns the successor that it got chosen. Returns 'nothing' if there is no
+   * `wanted` and no earlier vote, and 'overtaken' if the decree turns out to be decided already. `reserved` is a
+   * configuration whose members have just passed `#reserve`.
+   */
   async #decide(
     basis: Basis,
     wanted: Successor | undefined,
@@ -312,7 +350,8 @@ export class Changes {
         this.#announce(present, successor);
         return successor;
       } catch (error) {
-        // Acceptors refuse if they know the successor.
+        // Acceptors reject ballots for a decree that they know is decided, so ask them for newer configurations and
+        // lists.
         await this.#contacts.ask(present.members);
         if (this.#present().id !== present.id || this.#own.members.chosen.number > memberList) {
           this.#retryMs = RETRY_MS;
@@ -327,7 +366,11 @@ export class Changes {
     }
   }
 
-  /** Phase 1. While nobody knows that a successor is chosen, the present configuration goes on: that is better than one that cannot work. */
+  /**
+   * Runs phase 1, and returns the successor to propose in phase 2. A configuration found in a vote is proposed only if
+   * its members are ready. Until it is known to be chosen the current configuration keeps working, which is better than
+   * switching to one that cannot.
+   */
   async #pick(
     basis: Basis,
     ballot: Ballot,
@@ -341,7 +384,8 @@ export class Changes {
       if (found.id !== reserved?.id) await this.#reserve(found, () => false);
       return found;
     } catch (error) {
-      // R8 holds for any phase-1 quorum. If one has no vote, nothing is chosen.
+      // The members of `found` are not ready, so repeat phase 1 and wait for all acceptors. If those without a vote
+      // form a phase-1 quorum, nothing has been chosen, and R8 allows any value.
       const free = (await this.#ask(basis, ballot, undefined, true)).filter(({ vote }) => vote === undefined);
       const isFree = quorumOf(present).isPhase1(setOf(free.map(({ position }) => position)));
       if (!isFree) throw inTheWay(present, found, error);
@@ -350,7 +394,10 @@ export class Changes {
     }
   }
 
-  /** One phase. Phase 1 needs both quorums, too: without them nobody could inherit. */
+  /**
+   * Runs phase 1, or phase 2 if `successor` is given. Phase 1 waits for a phase-2 quorum as well, because the state
+   * transfer after the change needs both.
+   */
   async #ask(
     { present, memberList }: Basis,
     ballot: Ballot,
@@ -381,7 +428,8 @@ export class Changes {
   }
 
   #announce(present: Configuration, successor: Successor): void {
-    // An acceptor that is stopping takes no note of what is chosen, and its callers would propose again without end.
+    // Throw if this acceptor is stopping. It would ignore the chosen successor, and the callers would loop for ever,
+    // proposing it again.
     this.#own.requireRunning();
     if (isConfiguration(successor)) this.#own.learn([present, successor]);
     else this.#own.learnMembers(successor);

@@ -1,9 +1,9 @@
 /**
- * An acceptor through all configurations of its cluster (R17), without sockets.
+ * The life of an acceptor across all configurations of its cluster (R17). C is a configuration, and D its successor.
  *
- *   member of C ─ hears that D is chosen ─▶ closes C ─▶ stores D ─▶ serves C's logs to D
+ *   member of C ─ learns that D is chosen ─▶ closes C ─▶ stores D ─▶ serves C's logs to D
  *   member of D ─ begins a journal for D ─▶ votes ─▶ copies log by log ─▶ complete ─▶ deletes C's journal
- *   standby     ─ an empty disk, or one that was removed: it follows the changes, and waits until a configuration names it
+ *   standby     ─ an empty or removed disk: it tracks the changes, and waits until a configuration names it
  */
 import { SynodError } from '../../../shared/base/errors.ts';
 import { everyBeat } from '../../../shared/base/ticker.ts';
@@ -51,19 +51,22 @@ export interface ConfigurationsPorts
   extends ReachPorts, ReconcilerPorts, Omit<CorePorts, 'ask' | 'saveRoster' | 'onRefused'> {
   /** Milliseconds since 1970. */
   readonly wallNow: () => number;
-  /** Whether the disk is too full for a further journal. Default: it is not. */
+  /** Whether the disk is too full for another journal. Assumed false if not provided. */
   readonly lacksSpace?: () => boolean;
-  /** The acceptor with this id at this address. */
+  /** Returns a client for the acceptor with this id and address. */
   readonly peer: (acceptor: number, address: string) => Peer;
-  /** All streams of proposers and learners are of a closed configuration now, and have all their answers. This is the newest one. */
+  /**
+   * Called with the newest configuration once the previous one is closed and its last answers are sent. All open
+   * streams of proposers and learners belong to the closed one.
+   */
   readonly onChanged: (newest: Configuration) => void;
-  /** A newer list of members is chosen. */
+  /** Called when a newer list of members is chosen. */
   readonly onMembers?: () => void;
-  /** The process must end, and each new start would end in the same way. */
+  /** Called when this disk must not vote. The process must end, and a restart would be refused in the same way. */
   readonly onRefused: (reason: string, finding?: Finding) => void;
 }
 
-/** How long the last votes of a configuration may take to reach proposers and learners. Milliseconds. */
+/** How long a closed configuration may take to send its last votes before its streams are ended, in milliseconds. */
 const LAST_VOTES_MS = 100;
 
 export class Configurations implements Own {
@@ -73,7 +76,7 @@ export class Configurations implements Own {
   readonly contacts: Contacts;
   readonly changes: Changes;
   readonly members: ListedMembers;
-  /** Its answers to other acceptors. */
+  /** Answers the calls of other acceptors. */
   readonly peer: LocalPeer;
   readonly #options: ConfigurationsOptions;
   readonly #ports: ConfigurationsPorts;
@@ -82,9 +85,9 @@ export class Configurations implements Own {
   readonly #overtaken: Overtaken;
   readonly #reconciler: Reconciler;
   readonly #epochs = new Map<number, Epoch>();
-  /** What is known to be chosen. The disk follows. */
+  /** The configurations known to be chosen, oldest first. The copy on disk may lag behind. */
   #history: readonly Configuration[];
-  /** Why an empty disk was refused a place in the first configuration. */
+  /** Set if this disk is empty and was refused a place in the first configuration. */
   #refusal: Refusal | undefined;
   #life: 'opening' | 'running' | 'ending' = 'opening';
   #stopTicks = (): void => undefined;
@@ -108,7 +111,7 @@ export class Configurations implements Own {
     this.#reconciler = new Reconciler(this, ports);
   }
 
-  /** Reads the journals. Rejects with what is wrong with them. Call `close` also then. */
+  /** Opens and replays the journals, and rejects if one is unusable. Call `close` even after a rejection. */
   async open(): Promise<void> {
     const { state } = this.#journals;
     await this.#data.sweep(state);
@@ -117,7 +120,7 @@ export class Configurations implements Own {
       this.#addEpoch(number, await this.#data.open(number, isFirst));
   }
 
-  /** To be called once the server answers. */
+  /** Starts all epochs and the timer. Call it once the server is listening. */
   start(): void {
     this.#life = 'running';
     for (const epoch of this.#epochs.values()) startEpoch(epoch);
@@ -135,7 +138,7 @@ export class Configurations implements Own {
     this.#reconciler.tick(present, this.standings, positionIn(present, this));
   }
 
-  /** Accepts no more messages, and waits until those already received are answered, or the time is over. */
+  /** Stops accepting messages, and waits up to `ms` for those already received to be answered. */
   async drain(ms: number): Promise<void> {
     this.#life = 'ending';
     for (const { transfer } of this.#epochs.values()) transfer?.stop();
@@ -159,14 +162,15 @@ export class Configurations implements Own {
     await Promise.all([...this.#epochs.values()].map(closeEpoch));
   }
 
-  // ── where it stands ──────────────────────────────────────────────────────────────────────────────────────────────────
+  // ── current state
+  // ────────────────────────────────────────────────────────────────────────────────────────────────────
 
   get history(): readonly Configuration[] {
     if (this.#history.length === 0) this.#history = foundedBy(this.#options.first, this.firstRoster);
     return this.#history;
   }
 
-  /** By the number of their configuration. */
+  /** The open epochs, keyed by configuration number. */
   get epochs(): ReadonlyMap<number, Epoch> {
     return this.#epochs;
   }
@@ -181,24 +185,29 @@ export class Configurations implements Own {
       throw new SynodError('UNAVAILABLE', `acceptor ${this.acceptor} is starting or stopping`);
   }
 
-  /** The newest configuration; undefined while that is the first. */
+  /** The newest configuration; undefined while the cluster is still in its first. */
   get later(): Configuration | undefined {
     const newest = this.#history.at(-1);
     return newest?.number === 1 ? undefined : newest;
   }
 
-  /** The acceptor in the newest configuration; undefined if it is no member, or not yet. */
+  /**
+   * This acceptor's core in the newest configuration; undefined if it is not a member, or its journal is not open yet.
+   */
   get core(): Core | undefined {
     return this.#epochs.get(this.number)?.core;
   }
 
-  /** A configuration that has its vote. */
+  /** The next configuration, if this acceptor has voted for one that is not yet known to be chosen. */
   get proposed(): Configuration | undefined {
     const voted = this.#voted;
     return voted !== undefined && isConfiguration(voted) ? voted : undefined;
   }
 
-  /** Its vote in the present decree. The register is about an earlier decree until the disk has followed a change. */
+  /**
+   * This acceptor's vote in the current decree, if any. Just after a change, the stored register still belongs to the
+   * previous decree, and is ignored.
+   */
   get #voted(): Successor | undefined {
     const successor = withMembers(this.#journals.state, this.members.chosen).register.vote?.successor;
     if (successor === undefined) return undefined;
@@ -206,13 +215,13 @@ export class Configurations implements Own {
     return follows === this.number ? successor : undefined;
   }
 
-  /** Where this acceptor stands, and the others of its configuration that have answered lately. */
+  /** The state of this acceptor, and of the other members of the newest configuration that have answered recently. */
   get standings(): Standing[] {
     const others = this.history.at(-1)?.members.filter(({ disk }) => disk !== this.disk) ?? [];
     return [this.standing, ...this.contacts.standings(others)];
   }
 
-  /** Why it neither promises nor votes; undefined if it does. */
+  /** Why this acceptor neither promises nor votes; undefined if it does. */
   get refusal(): Refusal | undefined {
     if (this.core !== undefined) return this.core.membership.refusal ?? this.#overtaken.because(this.number);
     if (this.history.length === 0 && this.#refusal !== undefined) return this.#refusal;
@@ -221,7 +230,7 @@ export class Configurations implements Own {
     return { kind: 'starting', step };
   }
 
-  /** The same for an operator. */
+  /** `refusal` as text for an operator. */
   get silentBecause(): string | undefined {
     const { refusal } = this;
     if (refusal === undefined) return undefined;
@@ -266,7 +275,10 @@ export class Configurations implements Own {
     );
   }
 
-  /** Only a complete member votes on a successor. So when one is chosen, nobody needs the configuration before this one any more. */
+  /**
+   * Whether this acceptor may vote on a successor, which requires that it has copied all logs. So once a successor is
+   * chosen, the journals of the previous configuration are no longer needed.
+   */
   get canVote(): boolean {
     return this.refusal === undefined && this.#journals.isComplete(this.number);
   }
@@ -286,11 +298,13 @@ export class Configurations implements Own {
     const [known, newest] = [this.history.at(-1), told.at(-1)];
     if (this.#life !== 'running' || newest === undefined || newest.number <= (known?.number ?? 0)) return;
     const isBare = this.firstRoster.kind === 'none';
-    // R5 decides on a disk that the first configuration names.
+    // If the first configuration names this disk, the roster protocol (R5) decides whether it may vote, so do not adopt
+    // it from a peer.
     if (newest.number === 1 && positionIn(newest, this) >= 0) return;
     const closed = this.core;
     closed?.post({ kind: 'close' });
-    // What it knows stays as it is: each acceptor has the addresses of the first configuration from its own settings.
+    // Keep the entries already known, because each acceptor takes the addresses of the first configuration from its own
+    // settings.
     const newer = told.filter(({ number }) => number > (known?.number ?? 0));
     this.#history = withNewer({ ...this.#journals.state, history: this.#history }, newer).history;
     if (isBare) this.#dropFirst();
@@ -299,10 +313,14 @@ export class Configurations implements Own {
     this.#follow();
   }
 
-  /** The list counts at once, before it is stored: on a full disk, it may be what lets the journal be trimmed. */
+  /**
+   * Adopts a newer chosen list of members. It takes effect before it is stored, because on a full disk the new list may
+   * be what allows the journal to be trimmed.
+   */
   learnMembers(members: ClusterMembers): void {
     const isNewer = members.number > this.members.chosen.number;
-    // R18: with a list from a later configuration, this acceptor would vote in a decree of its own configuration that must not exist.
+    // R18: ignore a list from a configuration that this acceptor does not know yet. Pairing it with the older
+    // configuration would let the acceptor vote in a decree that must not exist.
     if (this.#life !== 'running' || !isNewer || members.configuration > (this.history.at(-1)?.number ?? 0)) return;
     this.members.chosen = members;
     const names = members.members.map(({ role, id, zone }) => `${role} ${id}${zone === '' ? '' : ` in ${zone}`}`);
@@ -318,8 +336,9 @@ export class Configurations implements Own {
   }
 
   /**
-   * The hello of a learner that is ahead. The acceptor that told it may be lost, and no other may know. The hello names the configuration
-   * without its members, so only an acceptor that has voted for it can follow at once. Any other pauses.
+   * Handles the hello of a learner that is in a newer configuration. The acceptor that informed the learner may be
+   * lost, and no other may know of the change. The hello has only the configuration's id, so this acceptor can adopt it
+   * only if it has voted for it. Otherwise it pauses.
    */
   heardLearner({ id, configuration, configurationNumber: number = 1 }: Header): void {
     const { proposed } = this;
@@ -328,14 +347,18 @@ export class Configurations implements Own {
       this.#overtaken.byLearner(id, { id: configuration, number }, this.number);
   }
 
-  /** A learner calls only the members of its configuration. If none of them has voted for it, they get it from an acceptor that has. */
+  /**
+   * Handles another acceptor's report that it has voted for `successor`. If a learner's hello has shown that id to be
+   * chosen, adopts it. This is needed because a learner connects only to the new members, which may not have voted
+   * themselves.
+   */
   learnVote(successor: Configuration): void {
     if (successor.previous === this.history.at(-1)?.id && this.#overtaken.isBy(successor))
       this.learn([...this.history, successor]);
   }
 
   #logChange(newest: Configuration): void {
-    // R5 has refused this disk, and the log has the reason.
+    // The roster check (R5) has refused this empty disk, and has already logged why.
     if (newest.number === 1 && this.#refusal !== undefined) return;
     this.#ports.log[this.isMember ? 'info' : 'warn'](
       {
@@ -349,16 +372,20 @@ export class Configurations implements Own {
     );
   }
 
-  /** An empty disk has nothing to do with the first configuration. */
+  /** Closes the epoch of the first configuration, once it is clear that this empty disk is not one of its members. */
   #dropFirst(): void {
     const epoch = this.#epochs.get(1);
     if (epoch === undefined) return;
     this.#epochs.delete(1);
-    // A core that R5 has refused counts as dead, and leaves its journal open.
+    // Close the journal explicitly: a core that the roster check (R5) has refused is dead, and its `close` skips the
+    // journal.
     this.#enqueue(() => closeEpoch(epoch).then(() => epoch.core.journal.close()));
   }
 
-  /** Brings the disk and the epochs in line with the newest configuration. */
+  /**
+   * Brings the disk and the epochs up to the newest configuration: stores it, ends the old streams, opens its journal,
+   * and deletes obsolete ones.
+   */
   #follow(): void {
     this.#enqueue(async () => {
       const { later: newest, history } = this;
@@ -374,7 +401,7 @@ export class Configurations implements Own {
         isNew && journals.save(isMember ? journals.withReserved(next, newest.number) : next),
         this.#endStreams(newest),
       ]);
-      // The new journal may need the space of one that nobody needs any more.
+      // Delete obsolete journals first, because the new journal may need their space.
       if ([...this.#epochs.keys()].some((number) => number < newest.number - 1)) await this.#sweep();
       if (isMember && !this.#epochs.has(newest.number) && !(await this.#begin(newest.number))) return;
       await this.#joinMissed(newest, history.at(-2));
@@ -384,8 +411,9 @@ export class Configurations implements Own {
   }
 
   /**
-   * An acceptor that was away through all of the configuration before has voted for nothing there, but it counts in its quorums. So it
-   * inherits there now: if the disk of another member is lost, new members find a quorum only with this one.
+   * Opens an epoch for the previous configuration if this acceptor was a member but was down for all of it. It has no
+   * votes there, yet counts in its quorums, so it copies that configuration's logs now. If another member's disk is
+   * lost, the new members cannot reach a quorum without this one.
    */
   async #joinMissed(newest: Configuration, previous: Configuration | undefined): Promise<void> {
     const number = newest.number - 1;
@@ -394,7 +422,10 @@ export class Configurations implements Own {
     await this.#begin(number);
   }
 
-  /** Starts the epoch of a configuration. False if two later ones were chosen while its journal could not be made: that journal is obsolete then. */
+  /**
+   * Creates the journal of a configuration and starts its epoch. Returns false if two newer configurations were chosen
+   * while it waited for disk space, which makes that journal obsolete.
+   */
   async #begin(number: number): Promise<boolean> {
     const opened = await this.#journals.begin(number, () => number < this.number - 1);
     if (opened !== undefined) startEpoch(this.#addEpoch(number, opened));
@@ -410,7 +441,10 @@ export class Configurations implements Own {
     if (!this.#epochs.has(newest.number)) this.#ports.onChanged(newest);
   }
 
-  /** From now on it can stand in for all that it has inherited from, so its own journal of the configuration before can go. */
+  /**
+   * Records that all logs of configuration `number` have been copied. This acceptor can now serve them to other new
+   * members by itself, so its journal of the previous configuration is deleted.
+   */
   #onComplete(number: number): void {
     this.#enqueue(async () => {
       const { state } = this.#journals;
@@ -487,7 +521,7 @@ export class Configurations implements Own {
     }
     this.#refusal = asStandby(this, refusal);
     this.#dropFirst();
-    // Otherwise `learn` has said why.
+    // If a configuration is known, `learn` has already logged the reason.
     if (this.#history.length === 0) this.#ports.log.error({}, explain(this, this.#refusal));
   }
 }

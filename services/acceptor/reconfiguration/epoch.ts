@@ -1,6 +1,7 @@
 /**
- * An acceptor has an epoch for each configuration that names it: a journal, a machine and a roster of their own, which is how
- * configurations are kept apart (R17). It has two at most: that of the newest configuration, and the one before, which is closed.
+ * An epoch is an acceptor's state within one configuration: its own journal, state machine and roster. This keeps
+ * configurations separate (R17). An acceptor has at most two: one for the newest configuration, and a closed one for
+ * the previous.
  */
 import type { Acceptor } from '../../../shared/paxos/acceptor/acceptor.ts';
 import { rosterOf } from '../../../shared/membership/configuration.ts';
@@ -14,7 +15,7 @@ import type { JournalSpace } from '../space.ts';
 import type { TransferSource } from './transfer-source.ts';
 import type { StateTransfer } from './state-transfer.ts';
 
-/** What a journal contained. */
+/** An open journal, and the state that was replayed from it. */
 export interface Opened {
   readonly journal: Journal;
   readonly machine: Acceptor;
@@ -26,11 +27,11 @@ export interface Opened {
 export interface DataDirectory {
   /** The id of the disk. */
   readonly disk: string;
-  /** As it was at the start. */
+  /** The stored configurations, as read when the process started. */
   readonly state: ConfigurationState;
-  /** Opens the journal of the configuration with this number. `mayBeNew`: makes it if there is none. */
+  /** Opens the journal of the configuration with this number. With `mayBeNew`, creates it if it does not exist. */
   open(number: number, mayBeNew: boolean): Promise<Opened>;
-  /** Deletes the journals below `newest` that the state does not list. They must not be open. */
+  /** Deletes the journals of older configurations that `state` does not list. They must not be open. */
   sweep(state: ConfigurationState): Promise<void>;
   save(state: ConfigurationState): Promise<void>;
   saveRoster(number: number, state: RosterState): Promise<void>;
@@ -38,24 +39,33 @@ export interface DataDirectory {
 
 export interface Epoch {
   readonly number: number;
-  /** The id of its configuration. */
+  /** The id of the epoch's configuration. */
   readonly id: string;
-  /** All acceptors of that configuration. */
+  /** All acceptors of the epoch's configuration. */
   readonly endpoints: readonly Endpoint[];
   readonly core: Core;
   readonly source: TransferSource;
-  /** Undefined if it was complete when it started. */
+  /** Copies the logs from the previous configuration; undefined if they were all there when the epoch was opened. */
   transfer: StateTransfer | undefined;
-  /** What it says reaches proposers and learners. */
+  /**
+   * Whether the epoch's messages are delivered to proposers and learners. False once it is closed and has sent its last
+   * votes.
+   */
   isHeard: boolean;
 }
 
-/** From the second configuration on, the configuration is the roster (R5). */
+/**
+ * Returns `stored` with the configuration's disks as its roster. From the second configuration on, there is no separate
+ * roster (R5).
+ */
 export function withRoster(stored: RosterState, configuration: Configuration): RosterState {
   return { ...stored, roster: { kind: 'complete', disks: rosterOf(configuration) } };
 }
 
-/** The streams of proposers and learners, for as long as `isHeard` holds. After that, they are of another configuration. */
+/**
+ * Wraps the streams so that messages are dropped once `isServing` returns false. From then on the streams belong to a
+ * newer configuration.
+ */
 export function streamsWhile(
   isHeard: () => boolean,
   { proposers, learners }: Pick<CorePorts, 'proposers' | 'learners'>,

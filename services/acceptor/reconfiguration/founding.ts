@@ -10,18 +10,21 @@ import type { Core } from '../core.ts';
 
 export interface FirstSettings {
   readonly id: string;
-  /** In its canonical form. */
+  /** The `quorum` setting, in canonical form. */
   readonly quorum: string;
   readonly addresses: ReadonlyMap<number, string>;
 }
 
-/** The first configuration once all its disks have stored the roster; before that, none. */
+/**
+ * Returns the initial history: the first configuration once all its disks have stored the roster, and an empty array
+ * before that.
+ */
 export function foundedBy({ id, quorum, addresses }: FirstSettings, roster: Roster): Configuration[] {
   const isFounded = roster.kind === 'complete' && addresses.size >= ACCEPTORS_MIN;
   return isFounded ? [firstConfiguration(id, quorum, addresses, roster.disks)] : [];
 }
 
-/** What init needs of an acceptor. */
+/** What `initialise` needs from the acceptor. */
 interface Founder extends Pick<Own, 'acceptor' | 'disk' | 'history' | 'listed'> {
   readonly refusal: Refusal | undefined;
   readonly core: Core | undefined;
@@ -29,7 +32,10 @@ interface Founder extends Pick<Own, 'acceptor' | 'disk' | 'history' | 'listed'> 
   requireRunning(): void;
 }
 
-/** Tells init where an acceptor stands. `roster`: the first disks, which an empty one among them takes. */
+/**
+ * Handles init's call, and returns this acceptor's disk id and progress. If `roster` is given and the cluster has not
+ * formed, an empty disk that is named in it stores it.
+ */
 export function initialise(own: Founder, roster?: Disks): Initialised {
   own.requireRunning();
   const { acceptor, disk, refusal } = own;

@@ -1,30 +1,39 @@
-/** R17: before a member promises, votes or answers a read in a log, it must have inherited that log. Until then, requests wait here. */
+/**
+ * R17: a member of a new configuration must copy ("inherit") a log before it promises, votes or answers a read in it.
+ * This gate holds the requests for each log until then.
+ */
 import { allLogsMax } from '../../../shared/base/limits.ts';
 import type { AcceptorEvent } from '../../../shared/paxos/acceptor/acceptor.ts';
 import { valueBytesOf, type JoinedLearner } from '../../../shared/paxos/acceptor/types.ts';
 import type { Core, Gate } from '../core.ts';
 import { PROBE } from '../../../shared/paxos/messages.ts';
 
-/** What an event takes of the memory beside its values. */
+/** Estimated memory overhead of one waiting event, in bytes. */
 const EVENT_BYTES = 512;
-/** Logs of which something is remembered here. */
+/** Maximum number of logs in each of the gate's maps and sets. */
 const LOGS_MAX = allLogsMax();
 
 export class TransferGate implements Gate {
   readonly #core: Pick<Core, 'machine' | 'post'>;
   readonly #bytesMax: number;
   readonly #onWanted: () => void;
-  /** By log, the one that was wanted first at the head. */
+  /** The waiting events of each log, in the order in which the logs were first requested. */
   readonly #waiting = new Map<string, AcceptorEvent[]>();
   #waitingBytes = 0;
-  /** Logs in which there is nothing to inherit. They get no record, or every read of an unknown name would make a log. */
+  /**
+   * Logs that turned out to have nothing to copy. They are remembered only in memory, because a journal record would
+   * let every read of an unknown name create a log.
+   */
   readonly #empty = new Set<string>();
-  /** What learners hold, by log and learner disk. They say it once, and it is no reason to hurry. */
+  /**
+   * The latest `held` report for each log and learner disk. Learners do not repeat a report, so it must be saved, but
+   * it does not make copying the log urgent.
+   */
   readonly #reports = new Map<string, Map<string, AcceptorEvent>>();
-  /** The latest stream and disk of each learner. */
+  /** The token of the latest stream, and the disk id, of each learner. */
   readonly #learners = new Map<number | string, { readonly from: string; readonly disk: string }>();
 
-  /** `onWanted`: a request waits for a log for which none did. */
+  /** `onWanted` is called when the first request for a log begins to wait. */
   constructor(core: Pick<Core, 'machine' | 'post'>, bytesMax: number, onWanted: () => void) {
     this.#bytesMax = bytesMax;
     this.#core = core;
@@ -44,7 +53,7 @@ export class TransferGate implements Gate {
     return Array.from(this.#learners.values(), ({ from }) => from);
   }
 
-  /** Whether there is nothing more to inherit in the log. */
+  /** Whether the log has been copied completely, or has nothing to copy. */
   isWhole(log: string): boolean {
     return this.#empty.has(log) || this.#core.machine.state.isWhole(log);
   }
@@ -58,7 +67,7 @@ export class TransferGate implements Gate {
     return false;
   }
 
-  /** The log is whole. `isEmpty`: although nothing was stored. */
+  /** Posts the events that waited for a log, now that it is copied. `isEmpty` means that it had nothing to copy. */
   open(log: string, isEmpty: boolean): void {
     if (this.#empty.size >= LOGS_MAX) this.#empty.clear();
     if (isEmpty) this.#empty.add(log);
@@ -70,19 +79,20 @@ export class TransferGate implements Gate {
     for (const event of [...waiting, ...reports]) this.#core.post(event);
   }
 
-  /** Passes on all that waits. Call it when the gate is taken away. */
+  /** Posts all waiting events. Call it after removing the gate from the core. */
   openAll(): void {
     for (const log of [...this.#waiting.keys(), ...this.#reports.keys()]) this.open(log, false);
   }
 
   #hold(log: string, event: AcceptorEvent): void {
-    // What does not fit is sent again, like any lost message.
+    // Drop the event if the buffer is full. Its sender retries, as for any lost message.
     const isKept = this.#waitingBytes < this.#bytesMax;
     const others = this.#waiting.get(log);
     if (isKept) this.#waitingBytes += EVENT_BYTES + valueBytesOf(event);
     if (isKept && others !== undefined) others.push(event);
     if (others !== undefined || (!isKept && this.#waiting.size >= LOGS_MAX)) return;
-    // Also for a request that is dropped: requests for a log that cannot be inherited may have taken all room.
+    // Mark the log as wanted even if the event was dropped. Requests for a log that cannot be copied may fill the
+    // buffer, and must not starve the other logs.
     this.#waiting.set(log, isKept ? [event] : []);
     this.#onWanted();
   }
@@ -92,7 +102,7 @@ export class TransferGate implements Gate {
     if (this.#reports.size < LOGS_MAX || reports.size > 0) this.#reports.set(log, reports.set(holder, event));
   }
 
-  /** It tells anew what it holds, which may be less than before. */
+  /** Discards the saved reports of a learner that has reconnected. It will report again, possibly less than before. */
   #onJoined({ from, disk, learner }: JoinedLearner & { readonly from: string }): void {
     const before = this.#learners.get(learner ?? disk)?.disk ?? disk;
     this.#learners.set(learner ?? disk, { from, disk });
@@ -100,7 +110,10 @@ export class TransferGate implements Gate {
   }
 }
 
-/** The log that must be whole for this event. A log may be ended at any time: nothing of it is needed then. */
+/**
+ * Returns the log that must be copied before this event is handled, if any. An event that ends a log never waits,
+ * because it needs none of the log's state.
+ */
 function logOf(event: AcceptorEvent): string | undefined {
   switch (event.kind) {
     case 'proposer':

@@ -1,4 +1,7 @@
-/** What an acceptor stores about configurations, and the journals that follow from it (R17). One change of the data directory at a time. */
+/**
+ * Maintains the stored configuration state, and creates and deletes the journal of each configuration (R17). Changes to
+ * the data directory run one at a time.
+ */
 import { messageOf, SynodError } from '../../../shared/base/errors.ts';
 import type { ConfigurationState } from '../../../shared/membership/successor.ts';
 import type { Clock } from '../../../shared/base/clock.ts';
@@ -15,18 +18,18 @@ export interface JournalsPorts {
   readonly onFatal: (reason: string, error: unknown) => void;
 }
 
-/** What found no space is tried again after this. Milliseconds. */
+/** Delay before retrying a write that failed for lack of space, in milliseconds. */
 const AGAIN_MS = 250;
 
 export class Journals {
-  /** What is durable. */
+  /** The state that is durable on disk. */
   state: ConfigurationState;
   /** Why the data directory cannot be changed now; undefined if it can. */
   trouble: string | undefined;
   readonly #data: DataDirectory;
   readonly #ports: JournalsPorts;
   readonly #shortage: Shortage;
-  /** A journal that was made before its configuration was chosen. */
+  /** A journal that was created in advance, before its configuration was chosen. */
   #reserved: { readonly number: number; readonly opened: Promise<Opened>; isOpen?: true } | undefined;
   #last: Promise<unknown> = Promise.resolve();
   /** The write that is under way, or the last one. */
@@ -40,14 +43,17 @@ export class Journals {
     this.#shortage = new Shortage('disk space or descriptors for the configuration', ports.log, ports.clock);
   }
 
-  /** Runs `work` after all that was given before. Only there may `save` be called. */
+  /** Runs `work` after all work that was queued earlier. `save` may only be called from such work. */
   enqueue<T>(work: () => Promise<T>): Promise<T> {
     const result = this.#last.then(() => (this.#isClosed ? new Promise<never>(() => undefined) : work()));
     this.#last = result.catch(() => undefined);
     return result;
   }
 
-  /** The same for a caller that waits at most `ms`: an acceptor's calls to itself have no deadline. The work may still be done later. */
+  /**
+   * Like `enqueue`, but rejects after `ms`, although the work may still run later. An acceptor's calls to itself need
+   * this, because they have no gRPC deadline.
+   */
   enqueueWithin<T>(ms: number, work: () => Promise<T>): Promise<T> {
     return new Promise((resolve, reject) => {
       const cancel = this.#ports.clock.after(ms, () => {
@@ -57,15 +63,18 @@ export class Journals {
     });
   }
 
-  /** Replaces the state. Without space it waits; any other failure ends the process. */
+  /** Durably replaces the state. Waits while the disk is full; any other failure ends the process. */
   async save(state: ConfigurationState): Promise<void> {
     await this.#untilDone(() => this.#data.save(state));
     this.state = state;
   }
 
-  /** Deletes the journals that the state does not list. A process that can open no more files waits, as for `save`. */
+  /**
+   * Deletes the journals that the state does not list. Like `save`, it waits if the process is out of file descriptors.
+   */
   async sweep(): Promise<void> {
-    // A reserved journal is not listed either. If it stayed open, `begin` would go on with its deleted files.
+    // Close an obsolete reserved journal first. The state does not list it, so it is deleted too, and `begin` would
+    // otherwise keep using its deleted files.
     await this.release((this.state.history.at(-1)?.number ?? 0) - 1);
     await this.#untilDone(() => this.#data.sweep(this.state));
   }
@@ -76,7 +85,7 @@ export class Journals {
   }
 
   /**
-   * Makes the journal of a configuration that may be chosen next. Rejects if there is no space for it. Any other
+   * Creates the journal for a configuration that may be chosen next. Rejects if the disk has no space; any other
    * failure ends the process.
    */
   async reserve(number: number): Promise<void> {
@@ -101,14 +110,17 @@ export class Journals {
     }
   }
 
-  /** The state with the journal of this configuration, if that is ready: `begin` then has nothing to write, and clients wait for it. */
+  /**
+   * Adds this configuration's journal to `state` if it is already reserved and open. That saves `begin` a second write,
+   * during which clients would be waiting.
+   */
   withReserved(state: ConfigurationState, number: number): ConfigurationState {
     return this.#reserved?.number === number && this.#reserved.isOpen === true ? withJournal(state, number) : state;
   }
 
   /**
-   * Begins the journal of a configuration that is chosen, and stores that the disk has it. Waits for space.
-   * Undefined if the journal has become obsolete during that wait.
+   * Opens or creates the journal of a chosen configuration, and records it in the stored state. Waits while the disk is
+   * full, and returns undefined if the journal becomes obsolete meanwhile.
    */
   async begin(number: number, isObsolete: () => boolean): Promise<Opened | undefined> {
     const opened = await this.#untilDone(async () => {
@@ -123,7 +135,7 @@ export class Journals {
     return opened;
   }
 
-  /** Closes the journal that was reserved, unless it is for a configuration after this one. */
+  /** Closes the reserved journal, unless its configuration is newer than `number`. */
   async release(number: number): Promise<void> {
     const reserved = this.#reserved;
     if (reserved === undefined || reserved.number > number) return;
@@ -131,7 +143,7 @@ export class Journals {
     await closeReserved(reserved);
   }
 
-  /** Waits for the change that is under way, and begins no other. */
+  /** Waits for the write in progress, and starts no further work. */
   async close(): Promise<void> {
     this.#isClosed = true;
     await this.#running;
@@ -158,7 +170,7 @@ export class Journals {
       }
       await sleep(clock, AGAIN_MS);
     }
-    // The process ends, and nothing that depends on this may happen.
+    // The process is ending. Never resolve, so that nothing that depends on the missing write can run.
     return new Promise(() => undefined);
   }
 }

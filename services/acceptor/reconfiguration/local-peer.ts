@@ -1,4 +1,6 @@
-/** What an acceptor answers to the other acceptors, and to itself (R17). */
+/**
+ * The server side of the calls between acceptors (R17). An acceptor also calls it directly when it addresses itself.
+ */
 import type { Clock } from '../../../shared/base/clock.ts';
 import { SynodError } from '../../../shared/base/errors.ts';
 import { sleep } from '../../../shared/base/retry.ts';
@@ -24,10 +26,10 @@ import type { Epoch } from './epoch.ts';
 import type { Journals } from './journals.ts';
 import type { TransferSource } from './transfer-source.ts';
 
-/** How often a caller that is ahead looks whether this acceptor has caught up. Milliseconds. */
+/** Interval at which `awaitEpoch` checks whether the requested epoch has opened, in milliseconds. */
 const CATCH_UP_MS = 2;
 
-/** Where the acceptor stands, as `Configurations` knows it. */
+/** The part of `Configurations` that `LocalPeer` needs. */
 interface Answering extends Pick<
   Own,
   'acceptor' | 'disk' | 'history' | 'proposed' | 'members' | 'learn' | 'learnMembers'
@@ -56,7 +58,10 @@ export class LocalPeer implements Peer {
     this.#name = `acceptor ${own.acceptor}`;
   }
 
-  /** Waits a little for a caller that is ahead, which would try again only much later. Rejects with NOT_FOUND if there is none. */
+  /**
+   * Returns the epoch of a configuration, or rejects with NOT_FOUND. If the caller is ahead of this acceptor, waits
+   * briefly for the epoch to open, because the caller's retry would come much later.
+   */
   async awaitEpoch(named: Named): Promise<Epoch> {
     const [own, clock] = [this.#own, this.#clock];
     const { number } = named;
@@ -69,7 +74,10 @@ export class LocalPeer implements Peer {
     throw new SynodError('NOT_FOUND', `${this.#name} has no part in configuration ${number} (${named.id})${why}`);
   }
 
-  /** R5 holds in each configuration, also in a closed one. `isDoubted`: the caller may not be who it says, so nothing is taken from it. */
+  /**
+   * Answers an introduction (R5) in the named configuration, even a closed one. With `isDoubted`, the caller's identity
+   * is unconfirmed, and nothing that it reports is recorded.
+   */
   async introduce(named: Named, introduction: Introduction, isDoubted = false): Promise<IntroductionAnswer> {
     const { core } = await this.awaitEpoch(named);
     return core.membership.introduce(introduction, isDoubted);
@@ -90,19 +98,20 @@ export class LocalPeer implements Peer {
     };
   }
 
-  /** Makes the journal for the configuration after the caller's. */
+  /** Creates the journal for the configuration that will follow the caller's. */
   async #reserveAfter(number: number, theirs: Configuration | undefined): Promise<void> {
     const own = this.#own;
     const newest = own.history.at(-1);
     if (newest?.id !== theirs?.id)
       throw new SynodError('FAILED_PRECONDITION', `${this.#name} knows another configuration than number ${number}`);
-    // It could not copy the state, and a configuration that is chosen cannot be taken back.
+    // A standby that cannot reach a quorum of the current members could not copy their logs. Refuse now, because a
+    // chosen configuration cannot be undone.
     if (newest !== undefined && !own.isMember && !(await own.contacts.reachesQuorum(newest)))
       throw new SynodError(
         'FAILED_PRECONDITION',
         `${this.#name} cannot connect to a quorum of the present members: too many may be down or have lost their disks. If not, check their addresses, and the network between them`,
       );
-    // The journal of the present configuration comes first.
+    // Wait for queued disk work, which may still be opening the journal of the current configuration.
     await this.#journals.enqueueWithin(CALL_MS.reserve, () => Promise.resolve());
     if (number === own.number) await this.#journals.reserve(number + 1);
   }
@@ -115,7 +124,8 @@ export class LocalPeer implements Peer {
       const known = state.members.number;
       if (present?.id !== decree.configuration)
         throw new SynodError('FAILED_PRECONDITION', `${this.#name} is not in configuration ${decree.configuration}`);
-      // R18: the decrees that follow an older list than that of the configuration were decided by the acceptors before.
+      // R18: the ballot must refer to this acceptor's list of members, and that list must be no older than the one the
+      // configuration records. Decrees on older lists were decided by the previous configuration.
       if (known !== decree.memberList || known < (present.memberList ?? 0))
         throw new SynodError(
           'FAILED_PRECONDITION',
@@ -139,7 +149,11 @@ export class LocalPeer implements Peer {
     return this.#sourceFor(number).pages(logs);
   }
 
-  /** An epoch that is complete, and that others have confirmed (R5): the caller's own, or the one before if it is durably closed. */
+  /**
+   * Returns the source from which members of configuration `number` can copy logs: this acceptor's epoch of that
+   * configuration, or of the previous one once it is durably closed. The epoch must have all logs, and have passed the
+   * rollback check (R5).
+   */
   #sourceFor(number: number): TransferSource {
     const stored = this.#journals.state.history.at(-1)?.number ?? 1;
     const epoch = [number, number - 1]

@@ -1,40 +1,49 @@
-/** What a change of the acceptors would take from the proposers and the learners. */
+/** Checks whether a change of acceptors would cut proposers or learners off from a quorum. */
 import { shortened } from '../../../shared/base/errors.ts';
 import { hasBothQuorums, newcomersOf, quorumOf } from '../../../shared/membership/configuration.ts';
 import type { Configuration, ConfigurationMember } from '../../../shared/membership/configuration.ts';
 import { setOf } from '../../../shared/reconfiguration/peer.ts';
 import type { Succession } from './changes.ts';
 
-/** A proposer or a learner. Both questions resolve with undefined if it does not answer. */
+/**
+ * A proposer or learner that can be asked about its connections. Both methods resolve with undefined if it does not
+ * answer.
+ */
 export interface Witness {
   readonly id: number;
-  /** The acceptors on its links in use: a member that can open no new connection may still work over its old ones. */
+  /**
+   * Returns the acceptors that the member currently receives messages from. Existing links count, because they may
+   * still work when new connections fail.
+   */
   hears(): Promise<readonly number[] | undefined>;
-  /** Empty if it reaches that acceptor. */
+  /** Has the member probe this acceptor. Returns the error message, or '' if the probe succeeds. */
   troubleWith(acceptor: ConfigurationMember): Promise<string | undefined>;
 }
 
 /** What a change would mean for one member. */
 interface Effect {
   readonly who: string;
-  /** One for each new acceptor that it does not reach. */
+  /** One message for each new acceptor that the member cannot reach. */
   readonly troubles: readonly string[];
   readonly heard: readonly number[];
   readonly now: Quorums;
   readonly later: Quorums;
 }
 
-/** Which quorums a member hears. */
+/** Which quorums the acceptors that a member can reach would form: a phase-2 quorum, or those of both phases. */
 interface Quorums {
   readonly phase2: boolean;
   readonly both: boolean;
 }
 
-/** What works with the first of these quorums now, and needs the second after a change. */
+/**
+ * Pairs of [has, needs] for each role: something that works today with the first quorum needs the second after a
+ * change.
+ */
 const NEEDS = {
-  // A leader goes on with phase 2 alone, but every log needs a new one after the change.
+  // An established leader needs only a phase-2 quorum, but after the change every log needs a new election.
   proposer: [['phase2', 'both']],
-  // A learner learns with phase 2 alone, and needs phase 1 for linearizable reads.
+  // A learner needs only a phase-2 quorum to learn values, and also a phase-1 quorum for linearizable reads.
   learner: [
     ['phase2', 'phase2'],
     ['both', 'both'],
@@ -42,8 +51,10 @@ const NEEDS = {
 } as const;
 
 /**
- * The members of a role that do not reach a new acceptor; or those that would lose their quorum, if none would keep one and they
- * outnumber those that do not answer. The pods that leave cannot wait long, so one of several members must not hold their removal back.
+ * Returns the objections of one role's members to a change. A member objects if it cannot reach a new acceptor. Members
+ * that would lose their quorum object only if no member would keep one, and if they outnumber the members that did not
+ * answer. That is lenient on purpose: terminating pods cannot wait long, so one member among several must not delay
+ * their removal.
  */
 export async function objectionsOf(
   role: keyof typeof NEEDS,
@@ -54,7 +65,7 @@ export async function objectionsOf(
   const losing = effects.filter(({ now }) =>
     NEEDS[role].some(([has, needs]) => now[has] && !effects.some(({ later }) => later[needs])),
   );
-  // A member that this acceptor cannot ask may work well with those that stay.
+  // Assume that members which did not answer can reach the remaining acceptors.
   const unreachable = witnesses.length - effects.length;
   const objecting = losing.length > unreachable ? losing : [];
   return [
@@ -83,7 +94,8 @@ async function effectOn(who: string, witness: Witness, { present, planned }: Suc
     const trouble = said[at] ?? '';
     return trouble === '' ? [] : [`does not reach acceptor ${acceptor} (${shortened(trouble)})`];
   });
-  // The change takes nothing from a member that is partitioned from all. One that has just started has no links yet.
+  // Ignore a member that reaches no current acceptor either, since the change costs it nothing. A member that has just
+  // started has no links yet, so let it probe the current acceptors.
   const matters = troubles.length > 0 && (heard.length > 0 || (await troublesWith(present.members)).includes(''));
   return [{ who, troubles: matters ? troubles : [], heard, now: quorumsIn(present), later: quorumsIn(planned) }];
 }

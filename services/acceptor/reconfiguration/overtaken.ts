@@ -1,15 +1,18 @@
 /**
- * An acceptor pauses when others know a configuration that it cannot reach (R17). Disks that went back to before a change could
- * otherwise choose values beside the present members.
+ * Pauses an acceptor while a learner reports a newer configuration that the acceptor does not know (R17). Without the
+ * pause, disks restored to a state before a change could choose values in parallel with the current members.
  */
 import type { Refusal } from '../../../shared/membership/refusals.ts';
 import type { Clock } from '../../../shared/base/clock.ts';
 import type { Log } from '../../../shared/base/log.ts';
 import type { Named } from '../../../shared/reconfiguration/peer.ts';
 
-/** What a learner said holds for this long. It says it again with each try to connect. Milliseconds. */
+/** How long a learner's report stays valid, in milliseconds. The learner repeats it with each attempt to connect. */
 const SAID_MS = 10_000;
-/** In every change, some learner hears of it a moment before some acceptor. Only a longer pause is logged. Milliseconds. */
+/**
+ * A pause is logged only once it exceeds this many milliseconds. Short pauses are normal, because some learner always
+ * learns of a change before some acceptor.
+ */
 const USUAL_MS = 2_000;
 
 interface Claim extends Named {
@@ -27,19 +30,24 @@ export class Overtaken {
     this.#ports = ports;
   }
 
-  /** Why an acceptor that is in the configuration with this number pauses; undefined if it does not. */
+  /**
+   * Returns the refusal if a learner has recently reported a configuration newer than `number`; otherwise undefined.
+   */
   because(number: number): Refusal | undefined {
     const claim = this.#claim;
     const holds = claim !== undefined && claim.number > number && this.#ports.clock.now() - claim.at < SAID_MS;
     return holds ? { kind: 'overtaken', learner: claim.learner, theirs: claim.number, own: number } : undefined;
   }
 
-  /** Whether a learner has said that it is in this configuration, which is therefore chosen. */
+  /** Whether a learner has reported this configuration, which proves that it is chosen. */
   isBy({ id }: Named): boolean {
     return this.#claim?.id === id;
   }
 
-  /** A learner of this cluster is in the named configuration, and this acceptor in the earlier one with the number `own`. */
+  /**
+   * Records that a learner reported the named configuration while this acceptor is still in the older one numbered
+   * `own`.
+   */
   byLearner(learner: number, { id, number }: Named, own: number): void {
     const at = this.#ports.clock.now();
     const before = this.because(own) === undefined ? undefined : this.#claim;

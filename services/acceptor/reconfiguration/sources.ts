@@ -1,6 +1,7 @@
 /**
- * The acceptors that a member inherits from (R17): closed members of the configuration before, until those that answered contain a phase-1
- * and a phase-2 quorum of it; or one complete member of its own.
+ * Fetches logs for a member of a new configuration (R17). The sources are either closed members of the previous
+ * configuration, which must include a phase-1 and a phase-2 quorum, or a single member of the new configuration that
+ * already has all logs (is "complete").
  */
 import { messageOf, SynodError } from '../../../shared/base/errors.ts';
 import { putHex, toHex } from '../../../shared/machine/bytes.ts';
@@ -14,23 +15,26 @@ import type { Source, Wanted } from '../../../shared/wire/codec/succession.ts';
 import { gather, setOf } from '../../../shared/reconfiguration/peer.ts';
 import type { Peer } from '../../../shared/reconfiguration/peer.ts';
 
-/** The position of a source that is complete in the new member's own configuration. */
+/** Used in place of an index for a source that is a complete member of the new configuration. */
 const COMPLETE = -1;
 
 const TOMBSTONE_BYTES = 16;
 
-/** Answers by the position of their source in the configuration before. */
+/** Answers, keyed by their source's index in the previous configuration, or by `COMPLETE`. */
 type Answers<T> = ReadonlyMap<number, T>;
 
 interface Names {
   readonly source: Source;
   readonly logs: readonly string[];
-  /** In pages, packed: as texts, the million of each source would take 50 MB of the heap. One may be in several pages. */
+  /**
+   * Tombstones of ended logs, packed into binary pages. As strings, a million from each source would take 50 MB of
+   * heap. A tombstone may appear in several pages.
+   */
   readonly tombstones: readonly Uint8Array[];
   readonly learners: readonly RecordedLearner[];
 }
 
-/** The votes in a log break R8, so no value is safe. Other sources may do better. */
+/** Marks a log whose votes violate R8, so that no value is safe to copy. A different set of sources may succeed. */
 export interface Broken {
   readonly why: string;
 }
@@ -38,16 +42,16 @@ export interface Broken {
 type Windows = Map<string, Window | Broken>;
 
 export class Sources {
-  /** The most logs that a source had in the last answers of `windows`. */
+  /** The largest number of logs that any source reported in the last call of `windows`. */
   logs = 0;
   readonly #previous: Configuration | undefined;
   readonly #own: Configuration;
   readonly #quorum: QuorumSystem | undefined;
   readonly #peerOf: (member: ConfigurationMember) => Peer;
-  /** It has answered as complete, so nobody else is asked while it does. */
+  /** A source that answered as complete. While it keeps answering, no other source is asked. */
   #complete: ConfigurationMember | undefined;
 
-  /** `previous`: undefined if it is not known. Then only complete members count. */
+  /** `previous` is undefined if that configuration is unknown here. Only complete members can be sources then. */
   constructor(previous: Configuration | undefined, own: Configuration, peerOf: (member: ConfigurationMember) => Peer) {
     this.#previous = previous;
     this.#own = own;
@@ -55,12 +59,12 @@ export class Sources {
     this.#peerOf = peerOf;
   }
 
-  /** By disk. Where a member of both configurations has moved, the newer address counts. */
+  /** The members of both configurations, keyed by disk id. For a disk that is in both, the newer address wins. */
   get #members(): Map<string, ConfigurationMember> {
     return new Map([...(this.#previous?.members ?? []), ...this.#own.members].map((member) => [member.disk, member]));
   }
 
-  /** All that there is to inherit. Rejects if too few answer. */
+  /** Lists all logs, tombstones and recorded learners that must be copied. Rejects if too few sources answer. */
   async list(): Promise<Omit<Names, 'source'>> {
     let isWanted = true;
     const answers = await this.#ask((peer) => namesAt(peer, this.#own.number, () => isWanted));
@@ -74,8 +78,8 @@ export class Sources {
   }
 
   /**
-   * The next part of each log. Logs that did not fit into the answers are missing, but never the first. Rejects if too few
-   * answer. `bytesMax`: of the values in one record.
+   * Fetches the next range of slots of each wanted log, as journal records with at most `bytesMax` of values each. Logs
+   * that did not fit into the responses are left out, but never the first. Rejects if too few sources answer.
    */
   async windows(wanted: readonly Wanted[], bytesMax: number): Promise<Windows> {
     const answers = await this.#ask((peer) => peer.handOver(this.#own.number, wanted));
@@ -87,7 +91,8 @@ export class Sources {
     for (const { log, from } of wanted) {
       const pages = new Map([...(byLog.get(log) ?? [])].filter(([, page]) => continuesAt(page, from)));
       const complete = pages.get(COMPLETE);
-      // One acceptor that says so must be enough: it has dropped its votes, and the others may be too few without them.
+      // One source reporting the log as ended must suffice: that source has dropped its votes, and the others alone may
+      // not form a quorum.
       if (ended.has(log)) windows.set(log, { records: [{ kind: 'ended', log }], next: undefined });
       else if (complete !== undefined) windows.set(log, fromComplete(complete, from, bytesMax));
       else if (this.#quorum !== undefined && this.#isEnough([...pages.keys()]))
@@ -96,7 +101,10 @@ export class Sources {
     return windows;
   }
 
-  /** With a phase-2 quorum among them, no reader finds a phase-1 quorum in the configuration before any more. */
+  /**
+   * Whether these sources suffice. The phase-1 quorum reveals every chosen value. The closed phase-2 quorum ensures
+   * that no read can still get a phase-1 quorum in the previous configuration.
+   */
   #isEnough(positions: readonly number[]): boolean {
     return (
       positions.includes(COMPLETE) || (this.#quorum !== undefined && hasBothQuorums(this.#quorum, setOf(positions)))
@@ -115,7 +123,7 @@ export class Sources {
       isEnough,
     );
     const complete = answers.find(([position]) => position === COMPLETE);
-    // If only that one was asked and has failed, the next attempt asks the others.
+    // If the complete source has just failed, this clears it, and the next attempt asks all members again.
     this.#complete = complete?.[2];
     if (isEnough(answers)) return new Map((complete ? [complete] : answers).map(([at, answer]) => [at, answer]));
     throw new SynodError(
@@ -124,7 +132,10 @@ export class Sources {
     );
   }
 
-  /** Throws if the answer is from another disk or configuration than was meant (R5). */
+  /**
+   * Returns the source's index in the previous configuration, or `COMPLETE`. Throws if the answer came from an
+   * unexpected disk or configuration (R5).
+   */
   #positionOf({ disk }: ConfigurationMember, source: Source): number {
     if (source.disk !== disk) throw new SynodError('FAILED_PRECONDITION', `it has disk ${source.disk}, not ${disk}`);
     const of = [this.#previous, this.#own].find((each) => each?.id === source.configuration);
@@ -135,7 +146,10 @@ export class Sources {
   }
 }
 
-/** Both lists must come from the same journal: a log that only one source has ended would be in neither if another one named the tombstones. */
+/**
+ * Pages through one source's log names, then its tombstones. Both lists must come from the same journal: with logs from
+ * one and tombstones from another, a log that only the first has ended would be in neither.
+ */
 async function namesAt(peer: Peer, number: number, isWanted: () => boolean): Promise<Names> {
   const [logs, tombstones]: [string[], Uint8Array[]] = [[], []];
   let source: Source | undefined;
@@ -161,7 +175,7 @@ function packTombstones(tombstones: readonly string[]): Uint8Array {
   return page;
 }
 
-/** The tombstones in a page of `Sources.list`. */
+/** Unpacks a page of tombstones from `Sources.list` into hex strings. */
 export function tombstonesIn(page: Uint8Array): string[] {
   const length = page.length / TOMBSTONE_BYTES;
   return Array.from({ length }, (_, at) => toHex(page.subarray(TOMBSTONE_BYTES * at, TOMBSTONE_BYTES * (at + 1))));
@@ -175,7 +189,7 @@ function orBroken(pages: Answers<Promised>, quorum: QuorumSystem, from: number, 
   }
 }
 
-/** R10: whether the page reports the slots from here on, and at least one of them. */
+/** R10: whether the page begins exactly at `from` (or at the floor, if that is higher) and covers at least one slot. */
 function continuesAt(page: Promised, from: number): boolean {
   return page.from === Math.max(from, page.floor) && (page.until ?? Infinity) > page.from;
 }

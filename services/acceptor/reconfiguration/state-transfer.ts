@@ -1,6 +1,7 @@
 /**
- * Copies all logs for a member of a later configuration than the first (R17). Logs for which requests wait go first. The others follow,
- * with pauses. Every step may be repeated: after a crash, a log that is not whole goes on behind its last stored value.
+ * Copies all logs to a member of a new configuration (R17). Logs with waiting requests ("wanted" logs) are copied
+ * first, and the rest in the background, with pauses. Every step is idempotent: after a crash, a partly copied log
+ * resumes after its last stored value.
  */
 import { messageOf, SynodError } from '../../../shared/base/errors.ts';
 import { sleep } from '../../../shared/base/retry.ts';
@@ -20,39 +21,39 @@ export interface TransferPorts {
   readonly clock: Clock;
   readonly random: Random;
   readonly log: Log;
-  /** Runs the callback once, after all that is at hand was read from the sockets. */
+  /** Runs the callback once, after the data that is waiting on the sockets has been read. */
   readonly soon: (callback: () => void) => void;
-  /** For requests that wait for their logs. */
+  /** Maximum bytes of requests that may wait for their logs to be copied. */
   readonly waitingBytesMax: number;
-  /** All logs are whole, and durable. */
+  /** Called once all logs are copied and durable. */
   readonly onComplete: () => void;
 }
 
-/** Logs in one request, and requests at a time for logs that are wanted. */
+/** Maximum number of logs in one request, and of concurrent requests for wanted logs. */
 const LOGS_AT_ONCE = 128;
 const URGENT_ROUNDS = 4;
 /**
- * The first requests for wanted logs name so few, and one more for each so many that have come. If all logs in use took each step
- * together, the first write would wait as long as the last.
+ * Number of wanted logs in the first requests. The size grows by one for every `FIRST_LOGS` logs copied. If all active
+ * logs went into one batch, the first client write would wait as long as the last.
  */
 const FIRST_LOGS = 8;
 /**
- * The logs in use have the time to themselves until none has been wanted for a while: to list all others takes a source's event loop, and
- * every log in use has an election before it. Milliseconds.
+ * The background copy starts once no log has been wanted for `quiet` milliseconds, or after `max`. Listing all logs
+ * occupies a source's event loop, which would delay the active logs, and each of those still needs an election.
  */
 const HEAD_START_MS = { quiet: 500, max: 5_000 };
-/** After each round for logs that nobody waits for, the transfer rests so many times as long as the round took. */
+/** After each background round, the transfer sleeps for this multiple of the round's duration. */
 const REST_FACTOR = 2;
-/** The wait after a failure doubles from the first to the second. Milliseconds. */
+/** Bounds of the exponential backoff after a failure, in milliseconds. */
 const RETRY_MS = { min: 10, max: 500 };
-/** Trouble that lasts this long is logged. Milliseconds. */
+/** Failures are logged once they have persisted for this many milliseconds. */
 const TROUBLE_MS = 2_000;
-/** Bytes of values in one record, unless the journal takes less. */
+/** Maximum bytes of values in one journal record, unless the journal's own limit is lower. */
 const RECORD_BYTES_MAX = 64 * 1024;
 const TOMBSTONES_A_RECORD = 200;
 
 export class StateTransfer {
-  /** How many logs of the sources' list are whole, and the length of that list. */
+  /** Progress: `copied` of the `logs` that the sources listed are done. */
   copied = 0;
   logs = 0;
   readonly #core: Core;
@@ -61,24 +62,27 @@ export class StateTransfer {
   readonly #gate: TransferGate;
   /** Logs that a round is copying. */
   readonly #busy = new Set<string>();
-  /** Where the logs go on that this start has stored a part of. */
+  /** The next slot to fetch, for each log that this process has partly copied. */
   readonly #next = new Map<string, number>();
-  /** Logs whose votes break a rule, and how. They are tried again last, so that they hold up no others. */
+  /**
+   * Logs whose votes violate a Paxos rule, with the reason. They are retried last, so that they do not delay the
+   * others.
+   */
   readonly #broken = new Map<string, string>();
-  /** Logs of the sources' list that the machine does not have yet; undefined before there is a list. */
+  /** Logs that the sources listed but the state machine does not have yet; undefined until the list is fetched. */
   #coming: Set<string> | undefined;
-  /** Logs that this start has inherited something of, before there was a list. */
+  /** Logs that this process copied, at least in part, before the list was fetched. */
   readonly #early = new Set<string>();
-  /** The number of coming logs that the machine was told last. */
+  /** The value of `#comingCount` that was last passed to the state machine. */
   #told = 0;
   #urgentRounds = 0;
   #urgentLogs = 0;
   #trouble: { readonly since: number; why: string; isLogged: boolean } | undefined;
-  /** The broken log that was logged last. */
+  /** The broken log that the last warning was about. */
   #warnedOf: string | undefined;
   #isStopped = false;
 
-  /** Puts its gate before the core. */
+  /** Installs a `TransferGate` on the core, which holds back requests for logs that are not copied yet. */
   constructor(core: Core, sources: Sources, ports: TransferPorts) {
     this.#core = core;
     this.#sources = sources;
@@ -141,9 +145,10 @@ export class StateTransfer {
 
   // ── all logs ─────────────────────────────────────────────────────────────────────────────────────────────────────────
 
-  /** False if it was stopped. */
+  /** Copies all logs, tombstones and learner records. Returns false if the transfer was stopped first. */
   async #copyAll(): Promise<boolean> {
-    // An earlier start may have begun logs that today's sources do not name.
+    // Before a restart, the acceptor may have begun copying logs that the current sources do not list. Those must be
+    // finished too.
     const begun = [...this.#core.machine.state.logs.keys()];
     await this.#letWantedGoFirst();
     const list = await this.#untilDone(() => this.#sources.list());
@@ -157,7 +162,8 @@ export class StateTransfer {
     this.#coming.clear();
     await this.#untilDone(() => this.#storeTombstones(list.tombstones));
     await this.#untilDone(() => this.#copyBroken());
-    // Logs that others made whole in the meantime are durable, too, once this is answered.
+    // Store an empty batch as a barrier: once it is acknowledged, the logs that urgent rounds finished meanwhile are
+    // durable too.
     return (await this.#untilDone(() => this.#store([]))) !== undefined;
   }
 
@@ -170,7 +176,7 @@ export class StateTransfer {
     }
   }
 
-  /** Makes these logs whole, and leaves most of the time to the requests of clients. */
+  /** Copies these logs completely, pausing between rounds to leave most of the time to client requests. */
   async #copy(logs: readonly string[], areListed = false): Promise<void> {
     const { clock } = this.#ports;
     const isLeft = (log: string): boolean => !this.#gate.isWhole(log) && !this.#broken.has(log);
@@ -185,14 +191,14 @@ export class StateTransfer {
     }
   }
 
-  /** Rejects while one of them stays broken. */
+  /** Retries the broken logs, and rejects if any is still broken. */
   async #copyBroken(): Promise<void> {
     const logs = [...this.#broken.keys()];
     this.#broken.clear();
     await this.#copy(logs);
     for (const [log, why] of this.#broken) {
       const message = `log "${log}" cannot be inherited: ${why}. A member has broken the rules in it; the other logs go on. Start all acceptors of the configuration before, if their disks are left. To give it up: synodctl log end --empty, or, for a store's log, synodctl store delete. That does not work for the default store, stores that do not exist, and the built-in state machines`;
-      // The rounds of each attempt succeed, so this never lasts as `#onTrouble` sees it.
+      // Log the warning here. `#onTrouble` never would, because the successful rounds in each attempt reset its timer.
       if (log !== this.#warnedOf) this.#ports.log.warn({ error: message }, 'a log cannot be inherited');
       this.#warnedOf = log;
       throw new SynodError('DATA_LOSS', message);
@@ -203,7 +209,7 @@ export class StateTransfer {
     const known = this.#core.machine.state.tombstones;
     for (const page of pages) {
       const tombstones = tombstonesIn(page).filter((tombstone) => !known.has(tombstone));
-      // Also with nothing to store: other work gets to run.
+      // Await an empty write even if the page has nothing new, to let other work run between pages.
       if (tombstones.length === 0) await this.#store([]);
       for (let at = 0; at < tombstones.length; at += TOMBSTONES_A_RECORD)
         await this.#store([{ kind: 'tombstones', tombstones: tombstones.slice(at, at + TOMBSTONES_A_RECORD) }]);
@@ -213,13 +219,17 @@ export class StateTransfer {
 
   // ── one round ────────────────────────────────────────────────────────────────────────────────────────────────────────
 
-  /** Inherits the next part of each log that no other round is copying. False if there is none. */
+  /**
+   * Copies the next part of each of these logs, skipping those that another round is copying. Returns false if all were
+   * skipped.
+   */
   async #round(names: readonly string[]): Promise<boolean> {
     const logs = names.filter((log) => !this.#busy.has(log));
     if (logs.length === 0) return false;
     for (const log of logs) this.#busy.add(log);
     try {
-      // Unlike the highest slot, the index counts no vote that only the head of a segment speaks of.
+      // Resume from the end of the vote index, not from `highest`. A segment's head can restore `highest` for votes
+      // that never reached the disk.
       const storedBelow = (log: string): number => this.#core.machine.state.logs.get(log)?.index.end ?? 0;
       const wanted = logs.map((log) => ({ log, from: this.#next.get(log) ?? storedBelow(log) }));
       const bytesMax = Math.min(RECORD_BYTES_MAX, this.#core.journal.entryBytesMax / 4);
@@ -229,20 +239,23 @@ export class StateTransfer {
       return true;
     } finally {
       for (const log of logs) this.#busy.delete(log);
-      // Requests may have come for logs that this round had, and has not finished.
+      // Requests may have arrived for logs that this round had claimed but not finished, so start an urgent round for
+      // them.
       if (logs.some((log) => this.#gate.isWanted(log))) this.#hurry();
     }
   }
 
   async #take(log: string, window: Window | Broken): Promise<void> {
-    // Without the gate, the acceptor may have voted in a log that is not whole. Nothing was chosen there, or a list would have named it.
+    // Discard a late result. Once the gate is removed, the acceptor may have voted in this log. Nothing was chosen in
+    // it before, or the sources would have listed it.
     if (this.#isStopped) return;
     if ('why' in window) return void this.#broken.set(log, window.why);
     const { records, next } = window;
     if (this.#coming !== undefined) this.#coming.delete(log);
     else if (records.length > 0) this.#early.add(log);
     if (records.length > 0) await this.#store(records);
-    // Requests for a new log pass the gate next, and it must not take the place of one that is coming.
+    // This log is new, and its requests are about to pass the gate. Update the count of logs still to be copied first,
+    // so that the new log does not take their room under `logs.max`.
     else if (this.#told !== this.#comingCount) await this.#offer([]);
     if (next !== undefined) return void this.#next.set(log, next);
     const isEmpty = !this.#core.machine.state.logs.has(log);
@@ -251,18 +264,24 @@ export class StateTransfer {
     this.#gate.open(log, isEmpty);
   }
 
-  /** Until there is a list, the logs that an earlier start has inherited count twice: they look like those that were begun here. */
+  /**
+   * Number of logs still to be copied; an estimate until the list is fetched. The estimate includes logs copied before
+   * a restart, because they cannot be told apart from logs created in this configuration.
+   */
   get #comingCount(): number {
     return this.#coming?.size ?? Math.max(0, this.#sources.logs - this.#early.size);
   }
 
-  /** Resolves when the records are durable. */
+  /** Writes the records to the journal, and resolves when they are durable. Rejects if the journal is full. */
   async #store(records: readonly AcceptorRecord[]): Promise<true> {
     if (await this.#offer(records)) return true;
     throw new SynodError('RESOURCE_EXHAUSTED', 'the journal is full (journal.bytes.max, or no space on the disk)');
   }
 
-  /** False if the journal has no room for the records. The machine is told how many logs are coming in any case. */
+  /**
+   * Like `#store`, but returns false if the journal has no room. Either way, passes `#comingCount` to the state
+   * machine.
+   */
   async #offer(records: readonly AcceptorRecord[]): Promise<boolean> {
     const { learners } = this.#gate;
     this.#told = this.#comingCount;
@@ -276,13 +295,14 @@ export class StateTransfer {
     return answer.kind === 'inherited' && answer.isStored;
   }
 
-  /** Tries until it works. Undefined if the transfer was stopped. */
+  /** Retries `work` with backoff until it succeeds. Returns undefined if the transfer is stopped first. */
   async #untilDone<T>(work: () => Promise<T>): Promise<T | undefined> {
     const backoff = new Backoff(RETRY_MS.min, RETRY_MS.max, this.#ports.random);
     while (!this.#isStopped)
       try {
         const result = await work();
-        // A round that left its logs to another one says nothing about the trouble of that one.
+        // `false` comes from a round that skipped all its logs. That is no progress, so keep the error of the round
+        // that has them.
         if (result !== false) this.#trouble = undefined;
         return result;
       } catch (error) {

@@ -1,4 +1,4 @@
-/** Hands out what a journal holds to acceptors that inherit from it (R17). */
+/** Serves the contents of one journal to the members of a new configuration that copy from it (R17). */
 import { assert } from '../../../shared/base/assert.ts';
 import { partitionPoint } from '../../../shared/base/search.ts';
 import type { Promised } from '../../../shared/paxos/messages.ts';
@@ -6,9 +6,9 @@ import type { HandedOver, Listed, Listing, Source, Wanted } from '../../../share
 import type { Core } from '../core.ts';
 import { CALL_MS } from '../../../shared/reconfiguration/peer.ts';
 
-/** Names in one answer. */
+/** Maximum number of log names or tombstones in one response. */
 const NAMES_MAX = 4_000;
-/** An answer ends before the page that would take it beyond this. The first page always fits. */
+/** Size limit of a response. The first page is always included, even if it is larger. */
 const ANSWER_BYTES = 2 * 1024 * 1024;
 const RANGE_BYTES = 64;
 
@@ -16,8 +16,9 @@ export class TransferSource {
   readonly #core: Core;
   readonly #source: Source;
   /**
-   * Sorted, by the configuration of the new members. They do not get out of date: new members in the journal's own configuration need what was there
-   * when the acceptor became complete, and those in the next one ask only when it is closed.
+   * Cached sorted lists, keyed by the number of the callers' configuration. They never need refreshing: members of this
+   * journal's own configuration need only what existed when this acceptor finished copying, and members of the next one
+   * ask only after the journal is closed.
    */
   readonly #lists = new Map<number, { readonly logs: readonly string[]; tombstones?: readonly string[] }>();
 
@@ -29,19 +30,24 @@ export class TransferSource {
   async list({ number, tombstones, after }: Listing): Promise<Listed> {
     const { calls } = this.#core;
     const { state } = this.#core.machine;
-    // Events that begin a log may still wait before the one that closes the journal.
+    // Post an empty event as a barrier. Events that create logs may still be in the inbox, ahead of the one that closes
+    // the journal.
     if (!this.#lists.has(number))
       await calls.ask(CALL_MS.handOver, (from) => ({ kind: 'inherit', from, records: [], learners: [] }));
     const lists = this.#lists.get(number) ?? { logs: [...state.logs.keys()].sort() };
     this.#lists.set(number, lists);
-    // The tombstones come second: a log that is ended in between is in both lists, and never in neither.
+    // Take the snapshot of the tombstones after that of the logs. A log that is ended in between then appears in both
+    // lists, rather than in neither.
     const all = tombstones ? (lists.tombstones ??= [...state.tombstones].sort()) : lists.logs;
     const first = partitionPoint(all, (name) => name <= after);
     const names = all.slice(first, first + NAMES_MAX);
     return { source: this.#source, names, more: first + names.length < all.length, learners: state.learners };
   }
 
-  /** One page of each log, as far as they fit. All of it is durable (R3). */
+  /**
+   * Returns one page of votes for each requested log, for as many logs as fit into a response. All of it is durable
+   * (R3).
+   */
   async pages(logs: readonly Wanted[]): Promise<HandedOver> {
     const answer = {
       source: this.#source,
@@ -60,7 +66,10 @@ export class TransferSource {
     return answer;
   }
 
-  /** Logs that are read at a time. They share their reads of the journal, and hold about as much as one answer takes. */
+  /**
+   * Splits the logs into groups of about one response's size. The logs of a group are loaded together, and share their
+   * journal reads.
+   */
   *#groups(logs: readonly Wanted[]): Iterable<Wanted[]> {
     let [group, bytes] = [new Array<Wanted>(), 0];
     for (const wanted of logs) {
@@ -74,7 +83,7 @@ export class TransferSource {
     yield group;
   }
 
-  /** The name of the log if it was ended. */
+  /** Returns one page of a log's votes, or the log's name if it was ended. */
   async #page({ log, from: slot }: Wanted): Promise<Promised | string> {
     const answer = await this.#core.calls.ask(CALL_MS.handOver, (from) => ({ kind: 'hand-over', from, log, slot }));
     if (answer.kind === 'rejected') return log;
