@@ -1,6 +1,6 @@
 /**
- * The identity of a data directory says whose disk this is (R5). It is written once, in two copies, and compared at
- * every start, so that no process uses another member's disk, or a disk that has lost its journal.
+ * The identity file records which member a data directory belongs to (R5). It is stored in two copies and checked at
+ * every start, so that no process runs on another member's disk, or on a disk that has lost its journal.
  */
 import { crc32 } from 'node:zlib';
 import { SynodError } from '../base/errors.ts';
@@ -12,7 +12,7 @@ import type { Disk } from '../base/disk.ts';
 import { journalOf } from './parts.ts';
 import { replaceFile } from './small-file.ts';
 
-/** The identity that the process claims. */
+/** The member that a process claims to be, according to its settings. */
 export interface DiskOwner {
   readonly cluster: string;
   /** The configuration id. */
@@ -24,27 +24,30 @@ export interface DiskOwner {
 
 export interface DiskIdentity extends DiskOwner {
   readonly format: number;
-  /** 32 hex digits, generated when the folder was first used. */
+  /** The disk id: 32 hex digits, generated when the directory was first used. */
   readonly disk: string;
-  /** True once the folder contains data. From then on, missing data is a loss, not a new folder. */
+  /** True once the directory contains data. From then on, missing data means data loss rather than a new directory. */
   readonly begun: boolean;
 }
 
 const FORMAT = 1;
-/** Of a folder that knows a later configuration. */
+/** The `format` of a directory that has recorded a reconfiguration. */
 const CHANGED_FORMAT = 2;
 const IDENTITY_NAMES = ['identity.json', 'identity.copy.json'] as const;
 const TEMPORARY = 'identity.new';
-/** The file with which a restore marks a folder until the whole cluster is written. No member starts beside it. */
+/**
+ * Marker file that a restore leaves in each directory until the whole cluster is written. No member starts while it
+ * exists.
+ */
 export const INCOMPLETE = 'restore.incomplete';
-/** Names that may be in a folder before its disk identity: the lock, and the remains of an interrupted first start. */
+/** Files that may exist before the identity does: the lock, and the temporary file of an interrupted first start. */
 const BEFORE_IDENTITY = /^(lock\.|identity\.new$)/;
 
 /**
- * Reads the disk identity of a folder and compares it. In an empty folder, writes a disk identity with the disk id that
- * `draw` returns. Rejects with FAILED_PRECONDITION for a folder of another member or a newer format, and with DATA_LOSS
- * if both copies are damaged. In these cases nothing is changed. `onUnrepaired`: a copy was damaged or missing, and
- * there is no space to write both again.
+ * Reads a directory's identity and checks it against `owner`. In an empty directory, writes a new identity with the
+ * disk id that `draw` returns. Rejects, without changing anything, with FAILED_PRECONDITION if the directory belongs to
+ * another member or has a newer format, and with DATA_LOSS if both copies are damaged. `onUnrepaired` is called if one
+ * copy is damaged or missing and there is no space to rewrite it.
  */
 export async function openDiskIdentity(
   disk: Disk,
@@ -65,14 +68,17 @@ export async function openDiskIdentity(
   requireOneDisk(whole);
   const format = Math.max(...whole.map((copy) => copy.format));
   const diskIdentity = { ...one, format, begun: whole.some((copy) => copy.begun) };
-  // A copy that is damaged, missing, or outdated after a crash is written again from the good one. An outdated one must
-  // not stay.
+  // Rewrite a damaged, missing or outdated copy from the good one. Only the first two repairs may be skipped on a full
+  // disk: a copy that a crash left outdated is still valid, and could be trusted later.
   if (two === undefined) await repair(disk, diskIdentity, onUnrepaired);
   else if (one.begun !== two.begun || one.format !== two.format) await write(disk, diskIdentity);
   return diskIdentity;
 }
 
-/** On a full disk, one copy will do until the disk identity changes, as at the first change of configuration. */
+/**
+ * Rewrites both copies, but tolerates a full disk. One good copy suffices until the identity next changes, as at the
+ * first reconfiguration.
+ */
 async function repair(disk: Disk, diskIdentity: DiskIdentity, onUnrepaired?: () => void): Promise<void> {
   try {
     await write(disk, diskIdentity);
@@ -82,7 +88,7 @@ async function repair(disk: Disk, diskIdentity: DiskIdentity, onUnrepaired?: () 
   }
 }
 
-/** Records durably that the folder contains data now. Call it once the journal or store has been created. */
+/** Durably records that the directory contains data. Call it once the journal or store has been created. */
 export async function markBegun(disk: Disk, diskIdentity: DiskIdentity): Promise<DiskIdentity> {
   if (diskIdentity.begun) return diskIdentity;
   const begun = { ...diskIdentity, begun: true };
@@ -90,7 +96,7 @@ export async function markBegun(disk: Disk, diskIdentity: DiskIdentity): Promise
   return begun;
 }
 
-/** Records durably that the folder knows a later configuration than the first. */
+/** Durably records that this directory has seen a reconfiguration. */
 export async function markChanged(disk: Disk, diskIdentity: DiskIdentity): Promise<DiskIdentity> {
   if (hasChanged(diskIdentity)) return diskIdentity;
   const changed = { ...diskIdentity, format: CHANGED_FORMAT };
@@ -102,17 +108,20 @@ export function hasChanged({ format }: DiskIdentity): boolean {
   return format === CHANGED_FORMAT;
 }
 
-/** Reads the disk identity of a folder without comparing or changing anything; undefined if there is no whole one. */
+/** Reads a directory's identity without checking or changing anything. Returns undefined if no copy is intact. */
 export async function readDiskIdentity(disk: Disk): Promise<DiskIdentity | undefined> {
   return (await readCopies(disk, await disk.list(), () => true)).find((copy) => typeof copy === 'object');
 }
 
-/** Rejects as `openDiskIdentity` does if a copy of the disk identity belongs to another disk. It changes nothing. */
+/** Rejects with DATA_LOSS, as `openDiskIdentity` does, if the two copies name different disks. Changes nothing. */
 export async function checkDiskIdentity(disk: Disk): Promise<void> {
   requireOneDisk((await readCopies(disk, await disk.list())).filter((copy) => typeof copy === 'object'));
 }
 
-/** A copy that the disk cannot read counts as damaged if the other one is whole. Otherwise its error says more. */
+/**
+ * Reads both copies. A copy that fails with an I/O error counts as damaged if the other is intact. If neither is
+ * intact, the I/O error is thrown, because it is more informative.
+ */
 async function readCopies(
   disk: Disk,
   names: readonly string[],
@@ -145,23 +154,21 @@ function requireOneDisk([one, two]: readonly DiskIdentity[]): void {
     );
 }
 
-/**
- * Gives its identity to a folder whose data was created without its process. Call it when all of the data is durable.
- */
+/** Writes the identity of a directory that a restore has filled. Call it last, when all the data is durable. */
 export async function identifyRestored(disk: Disk, owner: DiskOwner, id: string): Promise<void> {
   const { cluster, configuration, role } = owner;
   await write(disk, { format: FORMAT, cluster, configuration, role, id: owner.id, disk: id, begun: true });
 }
 
-/** Rejects with FAILED_PRECONDITION if the folder contains anything unexpected for a restore. */
+/** Rejects with FAILED_PRECONDITION unless the directory is empty enough to restore into. */
 export async function requireUnused(disk: Disk, role: string): Promise<void> {
   const names = (await disk.list()).filter((name) => name !== INCOMPLETE);
   refuseUsed(names, role);
 }
 
 /**
- * The folder has a journal, and no disk identity that can be read. The disk identity never changes after the first
- * start, so an old copy will do.
+ * The error for a directory that has a journal but no readable identity. The message suggests an old copy of the
+ * identity file, which is safe because the ids in it never change.
  */
 export function lostIdentityError(): SynodError {
   return new SynodError(
@@ -208,7 +215,7 @@ async function write(disk: Disk, diskIdentity: DiskIdentity): Promise<void> {
   const bytes = new TextEncoder().encode(
     JSON.stringify({ ...diskIdentity, check: checkOf(diskIdentity) }, undefined, 2) + '\n',
   );
-  // One copy is durable before the other is changed.
+  // Write the copies one after the other, so that a crash always leaves one intact.
   for (const name of IDENTITY_NAMES) await replaceFile(disk, TEMPORARY, name, bytes);
 }
 
@@ -239,8 +246,8 @@ function parse(text: string): DiskIdentity | 'damaged' {
 }
 
 /**
- * Covers all fields except itself, in their order, whatever they are, so that newer formats are checked in the same
- * way.
+ * Computes the checksum over all fields in their order, including unknown ones, so that files of newer formats can be
+ * verified too.
  */
 function checkOf(fields: object): string {
   return crc32(JSON.stringify(fields)).toString(16).padStart(8, '0');

@@ -1,7 +1,7 @@
 /**
- * The running journal: a single loop that writes a record, syncs it, reports it, and only then builds the next one
- * (R6). Entries that are appended in the meantime are batched into the next record, so one fdatasync serves all of
- * them, and no timer is needed.
+ * The write path of an open journal. A single loop writes a record, syncs it, reports it, and only then builds the next
+ * one (R6). Entries appended in the meantime go into the next record together (group commit), so one fdatasync serves
+ * them all and no timer is needed.
  */
 import { SynodError, messageOf } from '../base/errors.ts';
 import type { Disk } from '../base/disk.ts';
@@ -23,30 +23,36 @@ import {
   temporaryName,
 } from './segment.ts';
 
-/** The next segment, preallocated while the current one fills up. */
+/** State of the spare: the next segment, which is preallocated while the current one fills up. */
 type Spare =
   | { readonly kind: 'none' }
   | { readonly kind: 'preparing' }
   | { readonly kind: 'ready'; readonly blank: Blank }
-  /** It is becoming the current segment. Until then its number is taken, and no further segment is prepared. */
+  /**
+   * The spare is being turned into the current segment. No further spare is prepared until then, because it would get
+   * the same number.
+   */
   | { readonly kind: 'beginning' }
-  /** The disk is full, or no file can be opened. `seekRoom`, a trim, or many appends try again. */
+  /**
+   * Preallocation failed for lack of disk space or file descriptors. It is retried by `seekRoom`, after a trim, and
+   * every `APPENDS_PER_TRY` appends.
+   */
   | { readonly kind: 'no-space'; readonly why: string }
-  /** `bytesMax` and the reserve are used up. A trim frees space. */
+  /** Another segment would exceed `bytesMax` plus the reserve. Only a trim frees space. */
   | { readonly kind: 'at-limit' };
 
-/** `closing` still writes the queue, but accepts no new entries. */
+/** While `closing`, queued entries are still written, but new ones are refused. */
 type Life = 'open' | 'closing' | 'closed' | 'failed';
 
-/** A caller that waits for a record that has not been built yet. */
+/** A caller that waits until the next record has been written and synced. */
 interface Waiter {
   readonly done: () => void;
   readonly failed: (error: Error) => void;
 }
 
-/** Limit for the entries of one record in bytes; a single entry may be larger. */
+/** Maximum bytes of entries batched into one record. A single entry may be larger. */
 const GATHER_BYTES = 4 * 1024 * 1024;
-/** A full disk is tried again after this many appends. */
+/** On a full disk, preallocation is retried after this many appends. */
 const APPENDS_PER_TRY = 1024;
 
 export class SegmentedJournal implements Journal {
@@ -60,39 +66,42 @@ export class SegmentedJournal implements Journal {
   #life: Life = 'open';
   #spare: Spare = { kind: 'none' };
   /**
-   * The name of a trimmed segment's file, which the spare after this one overwrites. New blocks and pages would cost
-   * the system more than all other work on large values.
+   * The file of a trimmed segment, kept to be overwritten as the next spare. With large values, allocating new blocks
+   * and cache pages would cost the kernel more than all other work.
    */
   #reusable: string | undefined;
   #pumping: Promise<void> | undefined;
   #trimming: Promise<void> = Promise.resolve();
-  /** Resolves when the file for the next segment is made, or cannot be. */
+  /** Resolves when the current attempt to preallocate the spare has succeeded or failed. */
   prepared: Promise<void> = Promise.resolve();
 
-  /** Entries of the record that is being written, and entries queued after them. */
+  /** `#inFlight` has the entries of the record being written, and `#queue` those that come after it. */
   #inFlight: Uint8Array[] = [];
   #queue: Uint8Array[] = [];
   #queuedBytes = 0;
-  /** Size of the queue on disk if every entry gets its own record. */
+  /** Worst-case size on disk of the unsynced entries, assuming that each gets its own record. */
   #queuedWorst = 0;
   #synced: number;
   #newest: number;
 
-  /** The checksum of the last record's header, and the oldest segment, which the next header must name. */
+  /**
+   * Values for the next record's header: the checksum of the previous header, and the number of the oldest segment to
+   * keep.
+   */
   #previous: number;
   #oldest: number;
-  /** Of the last head that was written. */
+  /** Size of the last head (state snapshot) written, used to size the next segment. */
   #headBytes: number;
-  /** Entries were written and no mark follows them yet. */
+  /** True if entries were written and no sync mark follows them yet. */
   #unmarked: boolean;
   #markWanted = false;
-  /** A segment with a head is to begin although nothing is queued. */
+  /** Requests a new segment with a head, even if no entries are queued. */
   #headWanted = false;
   #waiters: Waiter[] = [];
   #appendsToTry = APPENDS_PER_TRY;
   #scratch = new Uint8Array(64 * 1024);
 
-  /** `headBytes`: of the head of an earlier segment. */
+  /** `headBytes` is the size of an existing segment's head, as an estimate for the next one. */
   constructor(disk: Disk, options: JournalOptions, tail: Tail, headBytes = 0) {
     this.#headBytes = headBytes;
     this.#disk = disk;
@@ -104,7 +113,7 @@ export class SegmentedJournal implements Journal {
     this.#unmarked = !tail.marked;
     this.#synced = tail.next - 1;
     this.#newest = tail.next - 1;
-    // At least half of a segment remains after its head.
+    // An entry must fit into half a segment, because only that much is guaranteed to remain after the head.
     this.entryBytesMax = options.segmentBytes / 2 - HEADER - 4 - MARK_RESERVE;
     this.#seekSpare();
   }
@@ -204,7 +213,7 @@ export class SegmentedJournal implements Journal {
 
   idle(): void {
     if (this.#life !== 'open' || !this.#unmarked || this.#pumping !== undefined) return;
-    // The last sectors of a segment are reserved for the marks of trims.
+    // Skip the mark if the segment is nearly full. Its last sectors are reserved for the marks that trims write.
     if (this.#remaining() <= MARK_RESERVE / 2) return;
     this.#markWanted = true;
     this.#kick();
@@ -213,7 +222,8 @@ export class SegmentedJournal implements Journal {
   seekRoom(): void {
     if (this.#spare.kind === 'no-space' || this.#spare.kind === 'at-limit') this.#spare = { kind: 'none' };
     this.#seekSpare();
-    // The owner has replayed what there is, so a head may be asked of it: behind it, everything can be trimmed.
+    // If crash recovery left a current segment without a head, start a new one, because only segments before a head can
+    // be trimmed. The owner has finished its replay by now, so it can supply the state.
     if (this.#current().hasHead) return;
     this.#headWanted = true;
     this.#kick();
@@ -221,7 +231,7 @@ export class SegmentedJournal implements Journal {
 
   trim(below: number): Promise<void> {
     const trimmed = this.#trimming.then(() => this.#trim(below));
-    // The next trim runs even if this one failed; its caller gets the error.
+    // A failed trim must not block later ones. Its own caller gets the error through `trimmed`.
     this.#trimming = trimmed.catch(() => undefined);
     return trimmed;
   }
@@ -267,7 +277,10 @@ export class SegmentedJournal implements Journal {
     return bytes;
   }
 
-  /** Refuses an entry that would not fit after everything queued before it, while no next segment is available. */
+  /**
+   * Throws RESOURCE_EXHAUSTED if no next segment can be made and the entry would not fit into the current one after
+   * everything already queued.
+   */
   #checkRoom(worst: number): void {
     const spare = this.#spare;
     const { kind } = spare;
@@ -285,18 +298,21 @@ export class SegmentedJournal implements Journal {
     throw new SynodError('RESOURCE_EXHAUSTED', `${why}; trim the log or free space`, 'none');
   }
 
-  /** Bytes of records that still fit into the current segment. The record in flight is still counted as queued. */
+  /** Bytes left in the current segment after all unsynced entries, including the record in flight. */
   #placeLeft(): number {
     return this.#remaining() - MARK_RESERVE - this.#queuedWorst;
   }
 
-  /** Starts the loop. It begins in a microtask, so that entries appended together go into one record. */
+  /**
+   * Starts the write loop unless it is running. It starts in a microtask, so that entries appended in the same tick
+   * share a record.
+   */
   #kick(): void {
     if (this.#pumping !== undefined || !this.#writes()) return;
     this.#pumping = Promise.resolve().then(() => this.#pump());
   }
 
-  /** Waits until the loop is idle. */
+  /** Waits until the write loop is idle. */
   async #quiet(): Promise<void> {
     let pumping = this.#pumping;
     while (pumping !== undefined) {
@@ -309,9 +325,8 @@ export class SegmentedJournal implements Journal {
     try {
       while (this.#writes()) {
         const count = this.#fitting();
-        // A start that moved the last write into a segment without a head soon begins a segment with one. A segment
-        // without a head can never be the oldest, so a process that always crashes before its segment is full could
-        // never trim.
+        // Leave a segment without a head, which crash recovery creates, as soon as possible. Such a segment can never
+        // become the oldest, so a process that always crashed before filling one could never trim.
         if (this.#spare.kind === 'ready' && (this.#queue.length > 0 || this.#headWanted) && !this.#current().hasHead)
           await this.#rotateEarly(this.#spare.blank);
         else if (count > 0) await this.#writeEntries(count);
@@ -332,7 +347,7 @@ export class SegmentedJournal implements Journal {
     if (this.#queue.length > 0) this.#seekSpare();
   }
 
-  /** How many queued entries fit into the next record of the current segment. */
+  /** Returns how many queued entries fit into the next record of the current segment. */
   #fitting(): number {
     const room = this.#remaining() - MARK_RESERVE;
     let bytes = 0;
@@ -407,7 +422,7 @@ export class SegmentedJournal implements Journal {
     return buffer;
   }
 
-  /** Makes the spare segment the current one, with the owner's state in its head. */
+  /** Makes the spare the current segment, and writes a snapshot of the owner's state as its head. */
   async #rotate(blank: Blank): Promise<void> {
     this.#spare = { kind: 'beginning' };
     const waiters = this.#waiters.splice(0);
@@ -425,7 +440,8 @@ export class SegmentedJournal implements Journal {
       this.#segments.push(segment);
       this.#headBytes = headBytes;
       this.#previous = previous;
-      // The start of a segment is synced before the segment is visible, so it marks everything before it as synced.
+      // A new segment's start record is synced before the segment becomes visible, so it also serves as a sync mark for
+      // everything before it.
       this.#unmarked = false;
       this.#markWanted = false;
       this.#headWanted = false;
@@ -438,7 +454,7 @@ export class SegmentedJournal implements Journal {
     this.#seekSpare();
   }
 
-  /** The same before the current segment is full. The rest of its space is freed. */
+  /** Rotates before the current segment is full, and truncates that segment to free its unused space. */
   async #rotateEarly(blank: Blank): Promise<void> {
     const before = this.#current();
     await this.#rotate(blank);
@@ -447,7 +463,10 @@ export class SegmentedJournal implements Journal {
     before.size = before.end;
   }
 
-  /** A mark that does not fit (which takes eight trims without a new segment) is refused; nothing else waits for it. */
+  /**
+   * Fails the waiting trims if their mark does not fit into the segment. That takes eight trims without a new segment,
+   * and affects nothing but trims.
+   */
   #refuseMark(): void {
     if (!this.#markWanted) return;
     this.#markWanted = false;
@@ -461,11 +480,14 @@ export class SegmentedJournal implements Journal {
       );
   }
 
-  /** Preallocates the next segment in the background, if that is possible and not done yet. */
+  /**
+   * Starts preallocating the next segment in the background, unless there is one already or the size limit forbids it.
+   */
   #seekSpare(): void {
     if (this.#spare.kind !== 'none' || this.#life !== 'open') return;
     const { segmentBytes, bytesMax, reserveBytes } = this.#options;
-    // Behind a segment without a head nothing can be trimmed, so it gets a successor at any size.
+    // Ignore the size limit if the current segment has no head. Trimming it needs a successor with a head, so the
+    // journal could otherwise stay full for ever.
     if (this.#used() + segmentBytes > bytesMax + reserveBytes && this.#current().hasHead) {
       this.#spare = { kind: 'at-limit' };
       return;
@@ -484,7 +506,8 @@ export class SegmentedJournal implements Journal {
       if (this.#queue.length > 0 || this.#headWanted) this.#kick();
     } catch (error) {
       this.#spare = { kind: 'no-space', why: messageOf(error) };
-      // R4: the process survives only a shortage, and only here, because no record depends on the result.
+      // R4: tolerate a lack of space or descriptors, because no record depends on the spare yet. Any other error is
+      // fatal.
       if (!isShortage(error)) this.#fail(error);
     }
   }
@@ -493,14 +516,14 @@ export class SegmentedJournal implements Journal {
     if (this.#life !== 'open') throw closedError();
     let keep = 0;
     for (const [i, segment] of this.#segments.entries()) {
-      // A segment without a head continues the one before it, so it cannot be the oldest.
+      // A segment without a head depends on the state in earlier segments, so it cannot become the oldest.
       if (i > 0 && segment.hasHead && segment.first <= below) keep = i;
     }
     const oldest = this.#segments[keep];
     if (keep === 0 || oldest === undefined) return;
     this.#oldest = oldest.number;
-    // The new beginning is durable before anything is deleted. A segment that is missing later was therefore lost, not
-    // trimmed.
+    // Durably record the new oldest segment before deleting any. A start can then tell a lost segment from a trimmed
+    // one.
     await this.#record();
     for (const segment of this.#segments.splice(0, keep)) {
       try {
@@ -513,7 +536,7 @@ export class SegmentedJournal implements Journal {
     this.seekRoom();
   }
 
-  /** Deletes a trimmed segment, or keeps its file for reuse while space is plenty and nobody reads it. */
+  /** Deletes a trimmed segment. If space is plentiful and no read is using the file, renames it for reuse instead. */
   async #retire(segment: Segment): Promise<void> {
     const { segmentBytes, bytesMax } = this.#options;
     const isPlenty = this.lack === undefined && this.bytes + segmentBytes <= bytesMax / 2;
@@ -521,13 +544,14 @@ export class SegmentedJournal implements Journal {
     const name = temporaryName(segment.number);
     const stays = mayStay && (await this.#renames(segment.name, name));
     if (!stays) await this.#disk.remove(segment.name);
-    // One at a time, so that a crash leaves no gap in the middle, and no segment that is partly overwritten.
+    // Sync the directory after each segment, so that a crash leaves neither a gap in the numbering nor a partly
+    // overwritten file under a segment's name.
     await this.#disk.syncDirectory();
     await dropSegment(segment);
     if (stays) this.#reusable = name;
   }
 
-  /** False if the disk is too full even for that. */
+  /** Renames a file. Returns false if the disk is too full even for a rename. */
   async #renames(from: string, to: string): Promise<boolean> {
     try {
       await this.#disk.rename(from, to);
@@ -538,7 +562,7 @@ export class SegmentedJournal implements Journal {
     }
   }
 
-  /** Resolves when a record that has not been built yet is synced. */
+  /** Requests a new record (a mark, if no entries are queued), and resolves once it is synced. */
   #record(): Promise<void> {
     return new Promise((done, failed) => {
       this.#waiters.push({ done, failed });
@@ -547,7 +571,7 @@ export class SegmentedJournal implements Journal {
     });
   }
 
-  /** R4: the journal stops here. Nothing is retried, and nothing after this is reported as synced. */
+  /** R4: stops the journal for good. Nothing is retried, and no later entry is reported as synced. */
   #fail(cause: unknown): void {
     if (this.#life === 'failed') return;
     const error = cause instanceof Error ? cause : new Error(String(cause));

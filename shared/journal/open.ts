@@ -1,4 +1,7 @@
-/** Opens a journal: scans it, judges how it ends, and makes the last write durable if that is not certain (R6). */
+/**
+ * Opens a journal and recovers from a crash: scans all segments, classifies the tail, and rewrites the last record if
+ * it may not be durable (R6).
+ */
 import { SynodError, messageOf } from '../base/errors.ts';
 import type { Disk } from '../base/disk.ts';
 import { isShortage } from '../base/disk.ts';
@@ -15,12 +18,15 @@ import { ENTRIES_LOST, refusalError } from './verdict.ts';
 
 export interface OpenedJournal {
   readonly journal: Journal;
-  /** The head of the oldest segment. The owner's state consists of this and all entries from `journal.first` on. */
+  /**
+   * The state snapshot at the head of the oldest segment. The owner rebuilds its state from this, then all entries from
+   * `journal.first` on.
+   */
   readonly heads: Uint8Array[];
   readonly verdict: Verdict;
   /**
-   * Of a new journal: resolves when its second segment is written, too. Until then, that slows down all syncs of the
-   * disk.
+   * Set for a new journal only. Resolves once its second segment is preallocated; until then, that work slows down all
+   * syncs on the disk.
    */
   readonly prepared?: Promise<void>;
 }
@@ -29,10 +35,9 @@ const SEGMENT_BYTES_MIN = 16 * 1024;
 const SEGMENT_BYTES_MAX = 1024 * 1024 * 1024;
 
 /**
- * Opens the journal in a folder, or creates one if `create` allows it. All its entries are durable when the promise
- * resolves. Rejects with DATA_LOSS if the journal is damaged, missing, or belongs to someone else, with
- * RESOURCE_EXHAUSTED if there is no space for a segment, and with INVALID_ARGUMENT for options that contradict each
- * other.
+ * Opens the journal in a directory, or creates one if `options.create` allows it. All its entries are durable when the
+ * promise resolves. Rejects with DATA_LOSS if the journal is damaged, missing or another acceptor's, with
+ * RESOURCE_EXHAUSTED if there is no space for a segment, and with INVALID_ARGUMENT for inconsistent options.
  */
 export async function openJournal(disk: Disk, options: JournalOptions): Promise<OpenedJournal> {
   checkOptions(options);
@@ -76,7 +81,7 @@ export function lostJournalError(): SynodError {
 }
 
 async function create(disk: Disk, options: JournalOptions): Promise<OpenedJournal> {
-  // R5: a disk that once had a journal is not a new disk.
+  // R5: if this disk once had a journal, a missing one is data loss and must not be replaced by an empty one.
   if (!options.create) throw lostJournalError();
   const seed = seedOf(options.identity.disk);
   const blank = await withSpace(() => prepareBlank(disk, 0, options.segmentBytes, seed));
@@ -105,11 +110,11 @@ async function goOn(disk: Disk, options: JournalOptions, scanned: Scanned): Prom
   const heads = await readHead(oldest, seed);
   const segments = kept.map(({ segment }) => segment);
   let tail = end.tail === 'clean' ? await keepTail(scanned, segments) : undefined;
-  // A segment from before `segmentBytes` was lowered could fill a limit that was lowered with it, so it is left at
-  // once.
+  // Also switch to a new segment if the current one predates a lowering of `segmentBytes`. It could otherwise fill a
+  // `bytesMax` that was lowered at the same time.
   const isOversize = (segments[segments.length - 1]?.size ?? 0) > options.segmentBytes;
   if (tail === undefined || isOversize) tail = await moveTail(disk, options, scanned, segments);
-  // Left over from an interrupted trim. The oldest is deleted first, so that a crash leaves no gap.
+  // Delete segments left over from an interrupted trim, oldest first, so that a crash leaves no gap in the numbering.
   for (const { segment } of scanned.segments) {
     if (segment.number >= end.oldest) continue;
     await segment.file.close();
@@ -120,13 +125,16 @@ async function goOn(disk: Disk, options: JournalOptions, scanned: Scanned): Prom
   return { journal: new SegmentedJournal(disk, options, tail, headBytes), heads, verdict };
 }
 
-/** The last record is a mark or the beginning of a segment: the journal continues in the same segment. */
+/**
+ * Continues in the newest segment after a clean shutdown, when the last record is a sync mark or the segment's start or
+ * head.
+ */
 async function keepTail(scanned: Scanned, segments: Segment[]): Promise<Tail> {
   const { end, seed } = scanned;
   const segment = segments[segments.length - 1];
   if (segment !== undefined && end.last.type === 'mark') {
-    // The mark itself may only be in the page cache, and a gap before later records would be refused. It contains
-    // nothing that was reported to anyone, so it is simply written again.
+    // Rewrite and sync the last mark in place. It may exist only in the page cache, and if it were lost, the gap before
+    // later records would look like corruption. This is safe because a mark holds no entries.
     const bytes = new Uint8Array(recordBytes(0, 0));
     writeRecord(bytes, 'mark', end.last.header, [], seed);
     await segment.file.write(end.last.offset, bytes);
@@ -136,9 +144,9 @@ async function keepTail(scanned: Scanned, segments: Segment[]): Promise<Tail> {
 }
 
 /**
- * The last write may not be durable, or is torn. The journal continues in a new segment, which records where the
- * previous one ends and begins with the entries of the last whole write (R6). It has no head, because the owner's state
- * has not been read yet.
+ * Recovers when the last write is torn or may not be durable (R6). Starts a new segment, which records where the
+ * previous one ends and begins with a copy of the last intact entries. The new segment has no head, because the owner's
+ * state has not been replayed yet.
  */
 async function moveTail(disk: Disk, options: JournalOptions, scanned: Scanned, segments: Segment[]): Promise<Tail> {
   const { end, seed } = scanned;
@@ -161,7 +169,7 @@ async function moveTail(disk: Disk, options: JournalOptions, scanned: Scanned, s
       entries,
     }),
   );
-  // Bytes after its end are no longer part of the journal. Their space is freed.
+  // Truncate the old segment to free the bytes after `previousEnd`, which are no longer part of the journal.
   await before.file.truncate(previousEnd);
   await before.file.sync();
   before.end = previousEnd;
@@ -170,11 +178,12 @@ async function moveTail(disk: Disk, options: JournalOptions, scanned: Scanned, s
     before.offsets.pop();
     before.positions.pop();
   }
-  // A mark follows as after any write. Without one, every start would move this write again, into yet another segment.
+  // Copied entries count as unmarked, so that a sync mark is written after them. Without one, every start would copy
+  // them again, into yet another segment.
   return { segments: [...segments, segment], seed, oldest: end.oldest, previous, next: end.next, marked: !again };
 }
 
-/** A blank file for the next segment; undefined if the disk has no space for one. */
+/** Preallocates the file for the next segment. Returns undefined if the disk has no space for it. */
 async function blankOrNone(disk: Disk, number: number, size: number, seed: number): Promise<Blank | undefined> {
   try {
     return await prepareBlank(disk, number, size, seed);
@@ -185,9 +194,9 @@ async function blankOrNone(disk: Disk, number: number, size: number, seed: numbe
 }
 
 /**
- * The same on a full disk: the last write is repeated in place with the same bytes, and a torn write after it becomes
- * blank again. Whatever a crash leaves of this, the next start finds the same write and reaches the same verdict.
- * Moving to a new segment remains the rule, because a drive that loses power may damage the sector that it is writing.
+ * The fallback of `moveTail` on a full disk: rewrites the last record in place with the same bytes, and resets a torn
+ * write after it to the preallocation pattern. A crash during this leaves the same record and verdict for the next
+ * start. It is only a fallback because a drive that loses power may damage the sector that it is writing.
  */
 async function repairTail({ end, seed }: Scanned, segments: Segment[], segment: Segment): Promise<Tail> {
   await withSpace(async () => {

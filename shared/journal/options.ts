@@ -1,12 +1,12 @@
-/** The options of a journal, and the space that follows from them. */
+/** The options of a journal, and the space calculations that derive from them. */
 import type { JournalIdentity } from './segment.ts';
 import { align, HEADER, SECTOR } from './record.ts';
 
 export interface JournalOptions {
   readonly identity: JournalIdentity;
   /**
-   * Create a journal if the folder contains none. Set only while the folder's disk identity says that none was ever
-   * begun (R5).
+   * Whether to create a journal if the directory has none. Set it only if the disk identity shows that no journal was
+   * ever created there (R5).
    */
   readonly create: boolean;
   /** Bytes of a segment, a multiple of 512 (`journal.segment.bytes`; default 64 MiB, `JOURNAL_DEFAULTS`). */
@@ -16,14 +16,14 @@ export interface JournalOptions {
   /** Bytes beyond `bytesMax` that `append` may still use (default two segments). */
   readonly reserveBytes: number;
   /**
-   * The owner's state, as entries for the head of a new segment. After a trim, these entries and those after them are
-   * all that remains. Called synchronously while the first record of a segment is built. The state may already include
-   * queued entries that a replay will bring again, so replaying an entry twice must change nothing.
+   * Returns a snapshot of the owner's state, as entries for the head of a new segment. After a trim, a head and the
+   * entries after it are all that remains. It is called synchronously when a segment begins. The snapshot may already
+   * reflect queued entries that are written after it, so replaying an entry twice must change nothing.
    */
   readonly head: () => readonly Uint8Array[];
   /**
-   * A write or sync failed: the process must end at once (R4). Called once, possibly before `openJournal` has resolved,
-   * because the next segment is prepared in the meantime.
+   * Called once if a write or sync fails; the process must then end immediately (R4). It may be called before
+   * `openJournal` resolves, because the next segment is preallocated in the background.
    */
   readonly onFatal: (error: Error) => void;
 }
@@ -36,25 +36,26 @@ export const JOURNAL_DEFAULTS = {
 
 /** Maximum overhead of a record with one entry. */
 const ENTRY_BYTES = HEADER + 4 + SECTOR;
-/** While so many more segments may be made, the end is not near. */
+/** `roomIn` reports unlimited room while at least this many more segments may be created. */
 const FAR_SEGMENTS = 3;
-/** How much larger the next head may be than the last one. */
+/** Factor by which the next head is expected to exceed the last one, at most. */
 const HEAD_GROWTH = 1.125;
 
 /**
- * Bytes of the largest entry that the journal still takes; Infinity while its end is far. `left`: bytes of records that
- * fit into the current segment. `isLast`: no other one can be made.
+ * Returns the size of the largest entry that the journal can still take; Infinity while it is far from its limit.
+ * `used` is the size of all segments, and `left` the free bytes in the current one. `isLast` is true if no further
+ * segment can be created.
  */
 export function roomIn(options: JournalOptions, used: number, left: number, isLast: boolean): number {
   const { segmentBytes, bytesMax, reserveBytes } = options;
   const segments = isLast ? 0 : Math.max(0, Math.floor((bytesMax + reserveBytes - used) / segmentBytes));
-  // Entries get at least half of a segment.
+  // Count half of each future segment, because its head may take the other half.
   return segments >= FAR_SEGMENTS ? Infinity : Math.max(0, left + (segments * segmentBytes) / 2 - ENTRY_BYTES);
 }
 
 /**
- * The size of the file for the next segment. A head that needs more than half of it would make it grow when it begins,
- * where a full disk ends the process (R4).
+ * Returns the size to preallocate for the next segment, so that its head takes at most half. Otherwise the file would
+ * have to grow when the segment begins, and at that point a full disk is fatal (R4).
  */
 export function spareBytes({ segmentBytes }: JournalOptions, headBytes: number): number {
   return Math.max(segmentBytes, align(HEAD_GROWTH * 2 * headBytes));

@@ -1,5 +1,6 @@
 /**
- * An acceptor has a journal and a roster for each configuration (R17). All are in one folder:
+ * An acceptor has a journal and a roster for each configuration (R17). They share one directory, and the files of one
+ * configuration (a "part") have a common prefix:
  *
  *   0000000000.seg  roster                                    the first configuration
  *   configuration-2.0000000000.seg  configuration-2.roster    the second
@@ -9,12 +10,12 @@ import type { Disk } from '../base/disk.ts';
 import { isTemporary, segmentNumber } from './segment.ts';
 import { dumpJournal } from './verify.ts';
 
-/** What the names of a configuration's files begin with. */
+/** Returns the file name prefix of a configuration. */
 export function prefixOf(number: number): string {
   return number === 1 ? '' : `configuration-${number}.`;
 }
 
-/** The files of one configuration, as if they had a folder of their own. */
+/** Returns a view of the disk with one configuration's files, without their prefix. */
 export function partOf(disk: Disk, number: number): Disk {
   if (number === 1) return disk;
   const prefix = prefixOf(number);
@@ -33,20 +34,20 @@ export function journalOf(name: string): number | undefined {
   return segmentNumber(rest) === undefined ? undefined : Number(number);
 }
 
-/** The numbers of the configurations with a segment in the folder, ascending. */
+/** Returns the numbers of the configurations that have a segment in the directory, ascending. */
 export async function journalsOn(disk: Disk): Promise<number[]> {
   return [...new Set((await disk.list()).flatMap((name) => journalOf(name) ?? []))].sort((a, b) => a - b);
 }
 
-/** Whether the journal of this configuration is no longer needed, and is deleted unread. */
+/** Whether this configuration's journal is no longer needed, and can be deleted without being read. */
 export function isObsolete({ history, journals }: ConfigurationState, number: number): boolean {
   return number < (history.at(-1)?.number ?? 0) && !journals.some((journal) => journal.number === number);
 }
 
 /**
- * Whether this journal is damaged, and was only made ready for a change, so that nobody has relied on it. An acceptor
- * lists a journal before it writes to it. In case the list is an old copy, a roster, a second segment or an entry that
- * can still be read keeps it, too.
+ * Whether this journal is damaged but safe to recreate, because it was only prepared for a reconfiguration and never
+ * used. An acceptor lists a journal in `configurations` before it writes to it. In case that file is an old copy, a
+ * roster, a second segment or any readable entry also counts as evidence of use.
  */
 export async function isSpoiledReserve(disk: Disk, { journals }: ConfigurationState, number: number): Promise<boolean> {
   if (number === 1 || journals.some((journal) => journal.number === number)) return false;
@@ -59,24 +60,26 @@ export async function isSpoiledReserve(disk: Disk, { journals }: ConfigurationSt
   return entries === 0 && verdict.kind === 'refused' && !['foreign', 'newer-format'].includes(verdict.damage);
 }
 
-/** A journal that is only reserved has no file with this name. */
+/** Whether this file proves that a journal was used. An unused one has no roster, and only segment 0. */
 function showsUse(name: string): boolean {
   return name === 'roster' || (segmentNumber(name) ?? 0) > 0;
 }
 
-/** A text about one configuration's journal, with the names that its segments have in the folder. */
+/** Adds the configuration's prefix to the segment names in an error message, so that they match the files on disk. */
 export function withFileNames(text: string, number: number): string {
   return text.replaceAll(/(?<![\w.])\d{10}\.seg\b/g, (name) => prefixOf(number) + name);
 }
 
-/** Frees the space of the blank segments that a crash has left, in all configurations. No journal may be open. */
+/** Deletes the preallocated temporary files that a crash left, in all configurations. No journal may be open. */
 export async function removeBlanks(disk: Disk): Promise<void> {
   for (const name of await disk.list())
     if (isTemporary(name.replace(/^configuration-\d+\./, ''))) await disk.remove(name);
   await disk.syncDirectory();
 }
 
-/** Deletes the files of a configuration. Its segments go last, so that `journalsOn` finds what a crash has left. */
+/**
+ * Deletes the files of a configuration. Segments go last, so that after a crash `journalsOn` still finds the remains.
+ */
 export async function removePart(disk: Disk, number: number): Promise<void> {
   const part = partOf(disk, number);
   const names = await part.list();

@@ -1,10 +1,10 @@
 /**
- * An ordered, durable list of entries. Positions count entries from 0 and are never reused, across all starts of a
- * disk.
+ * An acceptor's write-ahead log: an ordered, durable list of entries. Positions count entries from 0 and are never
+ * reused, even across restarts.
  *
- * Entries appended during a write go into the next record together: one write, one checksum and one fdatasync for all
- * of them (R6). A failed write or sync ends the process: the owner of the journal is told once, and nothing after it is
- * reported as synced (R4).
+ * Entries appended during a write go into the next record together, with one write, one checksum and one fdatasync
+ * (R6). A failed write or sync is fatal: the journal's owner is notified once, and no later entry is reported as synced
+ * (R4).
  */
 export interface Journal {
   /**
@@ -17,7 +17,7 @@ export interface Journal {
   readonly newest: number;
   /** All entries up to and including this position are durable; −1 if none is. */
   readonly synced: number;
-  /** Called after `synced` has grown. One listener. */
+  /** Called after `synced` has increased. There is only one listener. */
   onSynced: (synced: number) => void;
   /**
    * Reads entries in order, from the first at or after `from`, until `to` or until `visit` returns false. Includes
@@ -26,11 +26,11 @@ export interface Journal {
    */
   read(from: number, to: number, visit: (position: number, entry: Uint8Array) => boolean): Promise<void>;
   /**
-   * The last position that a read of this one fetches from the disk anyway. A reader that wants both should ask for
-   * them in one read.
+   * Returns the last position that a read of `position` loads from disk anyway. A caller that needs entries up to there
+   * should request them in the same `read`.
    */
   fetchedWith(position: number): number;
-  /** Entries below this position may be deleted, one segment at a time. */
+  /** Allows the entries below this position to be deleted. Only whole segments are deleted, so some may remain. */
   trim(below: number): Promise<void>;
   /** The first position that still exists. */
   readonly first: number;
@@ -41,31 +41,34 @@ export interface Journal {
   /** The largest entry that `append` takes, in bytes. */
   readonly entryBytesMax: number;
   /**
-   * False while the next segment cannot be preallocated (no space) or `bytes` is at its limit. New work is refused then
-   * (R4).
+   * False while the next segment cannot be preallocated, or the segments exceed `bytesMax`. The owner should then
+   * refuse new work (R4).
    */
   readonly hasRoom: boolean;
-  /** The error of the system, if that is why it has no room: a full disk, or no file descriptor. */
+  /**
+   * The operating system's error message, if `hasRoom` is false because of a full disk or a lack of file descriptors.
+   */
   readonly lack?: string | undefined;
   /**
-   * The largest entry that `append` accepts now, in bytes; Infinity while the next segment exists or is being created.
-   * Once even the reserve is used up, the owner must refuse work before it appends.
+   * Size in bytes of the largest entry that `append` would accept now; Infinity while the journal is far from its
+   * limit. As the reserve runs out, the owner must check this and refuse work before it appends.
    */
   readonly room: number;
   /**
-   * Half of the space is used. Old entries that are still needed should be appended again so that their segments can be
-   * deleted.
+   * True once half of `bytesMax` is used. The owner should then append again the old entries that it still needs, so
+   * that their segments can be deleted.
    */
   readonly wantsTrim: boolean;
   /**
-   * The position below which entries must no longer be needed so that a trim frees about a quarter of the bytes, or as
-   * much as it can; `first` while no trim could free anything.
+   * The position up to which old entries must be released for a trim to free about a quarter of the journal, or as much
+   * as possible. Equals `first` if no trim could free anything.
    */
   readonly pinnedBelow: number;
-  /** Tries again to preallocate the next segment, in the background. Call it now and then while `hasRoom` is false. */
+  /** Retries preallocating the next segment, in the background. Call it periodically while `hasRoom` is false. */
   seekRoom(): void;
   /**
-   * Call it when nothing was appended for a while: writes a sync mark after the last write, unless there is one (R6).
+   * Writes a sync mark after the last record, unless there is one (R6). Call it when nothing has been appended for a
+   * while.
    */
   idle(): void;
   /** Writes what is queued and a sync mark, then closes the files. */

@@ -6,13 +6,13 @@ import { Window } from './scan.ts';
 import { closedError } from './segment.ts';
 import type { Segment } from './segment.ts';
 
-/** The state that a read uses. It changes while the read waits for the disk. */
+/** The journal state that a read uses. Writes and trims may change it while the read waits for the disk. */
 export interface Readable {
   readonly seed: number;
   readonly segments: readonly Segment[];
-  /** The newest position that is in a file. */
+  /** Returns the newest position that can be read from a file. */
   readonly onDisk: () => number;
-  /** The entries after it, in order. */
+  /** Returns the entries after `onDisk()`, in order. */
   readonly inMemory: () => readonly (readonly Uint8Array[])[];
 }
 
@@ -25,7 +25,7 @@ type Visit = (position: number, entry: Uint8Array) => boolean;
 export async function readEntries(readable: Readable, from: number, to: number, visit: Visit): Promise<void> {
   let position = from;
   while (position <= to) {
-    // A trim may have removed the beginning: then the oldest segment comes first.
+    // A trim may have removed the requested position. Continue at the oldest remaining segment.
     position = Math.max(position, readable.segments[0]?.first ?? 0);
     if (position > readable.onDisk()) {
       readMemory(readable, position, to, visit);
@@ -39,7 +39,10 @@ export async function readEntries(readable: Readable, from: number, to: number, 
   }
 }
 
-/** The last position before the next note of the sparse index or the next segment; Infinity if there is neither. */
+/**
+ * Returns the last position before the next point of the sparse index or the next segment; Infinity if there is
+ * neither.
+ */
 export function fetchedWith(segments: readonly Segment[], position: number): number {
   const segment = segmentOf(segments, position);
   const next =
@@ -106,22 +109,25 @@ async function readSegment(
 }
 
 function beginRead(segment: Segment): void {
-  // A journal that is closed keeps its segments, but not their files.
+  // A closed journal still lists its segments, but their files are closed.
   if (segment.dropped) throw closedError();
   segment.readers++;
 }
 
-/** The offset of a record at or before the one that contains a position. */
+/** Looks up in the sparse index an offset at or before the record that contains `position`. */
 function indexed(segment: Segment, position: number): number {
   return segment.offsets[indexAfter(segment, position) - 1] ?? 0;
 }
 
-/** An offset after the record that contains a position, so that reading one entry does not fetch half a megabyte. */
+/**
+ * Looks up an offset after the record that contains `position`. Reads stop there, so that one entry does not cost a
+ * whole 512 KiB buffer.
+ */
 function indexedEnd(segment: Segment, position: number): number {
   return segment.offsets[indexAfter(segment, position)] ?? segment.end;
 }
 
-/** The index of the first note above a position. */
+/** Returns the array index of the first point of the sparse index above `position`. */
 function indexAfter({ positions }: Segment, position: number): number {
   return partitionPoint(positions, (each) => each <= position);
 }

@@ -1,7 +1,7 @@
 /**
- * One record, which is one write (R6): a header of 64 bytes, the entries, and zeros up to the end of a sector. A record
- * begins at a sector boundary, and no other record shares its sectors: a later write never touches a sector with
- * durable data. README.md has a drawing.
+ * The format of a record, which is the unit of writing (R6): a 64-byte header, the entries, and zeros up to a sector
+ * boundary. No two records share a sector, so a later write never touches a sector with durable data. README.md has a
+ * diagram.
  */
 import { crc32 } from 'node:zlib';
 
@@ -12,8 +12,8 @@ export const VERSION = 1;
 const MAGIC = 0x4a4e5953; // 'SYNJ'
 
 /**
- * `start` and `head` begin a segment, `entries` contain the log, and a `mark` only says that everything before it is
- * synced.
+ * `start` and `head` records begin a segment, `entries` records carry the data, and a `mark` only proves that
+ * everything before it is synced.
  */
 export type RecordType = 'start' | 'head' | 'entries' | 'mark';
 const TYPES: readonly (RecordType | undefined)[] = [undefined, 'start', 'head', 'entries', 'mark'];
@@ -22,11 +22,14 @@ const TYPES: readonly (RecordType | undefined)[] = [undefined, 'start', 'head', 
 export interface Place {
   readonly segment: number;
   readonly offset: number;
-  /** The position of its first entry. For other types, the position that the next entry will get. */
+  /**
+   * The position of the record's first entry. For records other than `entries`, the position that the next entry will
+   * get.
+   */
   readonly first: number;
   /** The oldest segment that belongs to the journal. Older ones are being deleted. */
   readonly oldest: number;
-  /** The checksum of the previous header, which covers everything before it. */
+  /** The checksum of the previous record's header. These checksums form a chain through the whole journal. */
   readonly previous: number;
 }
 
@@ -51,26 +54,26 @@ export function align(bytes: number): number {
   return Math.ceil(bytes / SECTOR) * SECTOR;
 }
 
-/** The initial checksum of a journal's records, so that a record of another journal is never accepted. */
+/** Derives the CRC seed of a journal from its disk id, so that a record from another journal fails its checksum. */
 export function seedOf(disk: string): number {
   return crc32(`synod journal ${disk}`);
 }
 
 /**
- * The contents of preallocated space: eight bytes, repeated, derived from the disk id and the segment number. Unlike
- * zeros, a whole sector of them never appears in a record by accident, and no client can know them.
+ * Returns the 8-byte pattern that fills preallocated space, derived from the disk id and the segment number. Zeros
+ * would not do, because a client's value can contain a whole sector of them. No client can know this pattern.
  */
 export function patternWord(seed: number, segment: number): Uint8Array {
   const word = new Uint8Array(8);
   const view = new DataView(word.buffer);
   view.setUint32(0, crc32(`blank ${segment}`, seed), true);
   view.setUint32(4, crc32(`sector ${segment}`, ~seed >>> 0), true);
-  // Never equal to the first bytes of a header, whatever the checksums are.
+  // Make sure that the pattern never begins with a header's magic number.
   if (view.getUint32(0, true) === MAGIC) view.setUint32(0, 1, true);
   return word;
 }
 
-/** `size` bytes of preallocated contents. */
+/** Returns `size` bytes of the repeated pattern. */
 export function patternBytes(word: Uint8Array, size: number): Uint8Array {
   const bytes = new Uint8Array(size);
   bytes.set(word.subarray(0, size));
@@ -79,13 +82,16 @@ export function patternBytes(word: Uint8Array, size: number): Uint8Array {
   return bytes;
 }
 
-/** True if the bytes [from, to) are preallocated contents. `from` must be a multiple of eight in the file. */
+/**
+ * Whether the bytes [from, to) consist of the preallocation pattern. `from` must correspond to a file offset that is a
+ * multiple of eight.
+ */
 export function isPattern(bytes: Uint8Array, from: number, to: number, word: Uint8Array): boolean {
   if ((bytes.byteOffset + from) % 4 !== 0 || (to - from) % 8 !== 0) {
     for (let i = from; i < to; i++) if (bytes[i] !== word[(i - from) & 7]) return false;
     return true;
   }
-  // Every start checks up to half a segment of preallocated space, so it compares four bytes at a time.
+  // Compare four bytes at a time, because every start checks up to half a segment of preallocated space.
   const quads = new Uint32Array(bytes.buffer, bytes.byteOffset + from, (to - from) / 4);
   const [even, odd] = new Uint32Array(word.buffer);
   for (let i = 0; i < quads.length; i += 2) if (quads[i] !== even || quads[i + 1] !== odd) return false;
@@ -118,8 +124,8 @@ export function writeRecord(
   view.setUint32(16, at - HEADER, true);
   view.setUint32(20, entries.length, true);
   setUint64(view, 24, place.first);
-  // R6: only one write is ever in flight, so all entries before this record are synced. Stored plus one, because −1
-  // stands for none.
+  // The synced position, stored plus one so that −1 (none) fits an unsigned field. That equals `first`, because a
+  // record is written only after all earlier entries are synced (R6).
   setUint64(view, 32, place.first);
   view.setUint32(40, place.previous, true);
   // The padding is covered too, so that no byte of a record can change unnoticed.
@@ -130,7 +136,7 @@ export function writeRecord(
   return { size, crc };
 }
 
-/** The header at `at`, undefined if it is not whole. */
+/** Parses the header at offset `at`. Returns undefined if it is incomplete or fails its checksum. */
 export function readHeader(bytes: Uint8Array, at: number, seed: number): Header | undefined {
   if (at + HEADER > bytes.length) return undefined;
   const view = new DataView(bytes.buffer, bytes.byteOffset + at, HEADER);
@@ -154,13 +160,13 @@ export function readHeader(bytes: Uint8Array, at: number, seed: number): Header 
   };
 }
 
-/** True if the payload and the padding of the record at `at` are unchanged. */
+/** Whether the entries and padding of the record at `at` match their checksum. */
 export function payloadIsWhole(bytes: Uint8Array, at: number, header: Header, seed: number): boolean {
   const end = at + align(HEADER + header.length);
   return crc32(bytes.subarray(at + HEADER, end), seedFor(header.type, seed)) === header.payloadCrc;
 }
 
-/** True if the payload consists of exactly as many entries as the header says. */
+/** Whether the payload consists of exactly `header.count` entries. */
 export function isWellFormed(bytes: Uint8Array, at: number, header: Header): boolean {
   const view = new DataView(bytes.buffer, bytes.byteOffset + at + HEADER, header.length);
   let offset = 0;
@@ -171,7 +177,10 @@ export function isWellFormed(bytes: Uint8Array, at: number, header: Header): boo
   return offset === header.length;
 }
 
-/** Visits the entries [from, to) of the whole record at `at`, as views. Returns false if `visit` did, which ends it. */
+/**
+ * Calls `visit` with a view of each entry [from, to) of the verified record at `at`. Stops and returns false if `visit`
+ * returns false.
+ */
 export function eachEntry(
   bytes: Uint8Array,
   at: number,
@@ -191,14 +200,17 @@ export function eachEntry(
   return true;
 }
 
-/** The entries of a whole record, as views. */
+/** Returns views of all entries of a verified record. */
 export function entriesOf(bytes: Uint8Array, at: number, header: Header): Uint8Array[] {
   const entries: Uint8Array[] = [];
   eachEntry(bytes, at, header, 0, header.count, (_, entry) => entries.push(entry) > 0);
   return entries;
 }
 
-/** A start names the owner of the journal, so it must be readable before the owner is known. */
+/**
+ * A start record uses seed 0. It contains the disk id from which the real seed is derived, so it must be readable
+ * without that id.
+ */
 function seedFor(type: RecordType, seed: number): number {
   return type === 'start' ? 0 : seed;
 }

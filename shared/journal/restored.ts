@@ -1,7 +1,7 @@
 /**
- * Creates the folder of an acceptor in a restored cluster, without its process. Its disk has promised a ballot above
- * zero in every log, and has dropped everything below the end of the log, which is what learners hold. Therefore, no
- * slot below is ever decided again (R10).
+ * Writes an acceptor's data directory for a cluster that is restored from a backup, without running the acceptor. In
+ * every log, the disk looks as if it had promised a ballot above zero and trimmed all slots, whose values the restored
+ * learner holds. So none of those slots can be decided again (R10).
  */
 import { assert } from '../base/assert.ts';
 import { tombstonePages } from '../base/tombstone.ts';
@@ -19,23 +19,29 @@ export interface RestoredAcceptor {
   readonly owner: DiskOwner;
   /** The disks of all acceptors, including this one. */
   readonly disks: Disks;
-  /** Every log with its end: all slots below are chosen, and a learner holds them. */
+  /** The end of each log. All slots below it are chosen, and stored on the restored learner. */
   readonly ends: ReadonlyMap<string, number>;
-  /** The learner that holds them. The acceptor's first start waits for it, so no list of members is chosen without it (R18). */
+  /**
+   * The restored learner. The acceptor's first start waits for it, so that no list of members is chosen without it
+   * (R18).
+   */
   readonly holder: { readonly learner: number; readonly disk: string };
   /** The tombstones of logs that were ended. */
   readonly ended: readonly string[];
-  /** 64 random bits as 16 hex digits, never used by any start of a proposer. */
+  /** The incarnation of the promised ballots: 64 random bits as 16 hex digits, which no proposer has used. */
   readonly incarnation: string;
 }
 
-/** One segment is large enough for everything written here. The acceptor continues with segments of its own size. */
+/**
+ * Added to the size of the records, so that they all fit into one segment. The acceptor later continues with segments
+ * of its configured size.
+ */
 const SEGMENT_BYTES_MIN = 64 * 1024;
 const SECTOR = 512;
 /**
- * The restore counts as a start, with a nonce that no process has: a learner with this record accepts no other disk for
- * this one (R5). Its number is far above the starts of any disk that began empty, so a wiped acceptor never looks like
- * a later start of a restored one.
+ * The start number and nonce (`draw`) that the restore records for this acceptor. No real process has this nonce, so a
+ * learner with this record accepts no other disk (R5). The number is far above what any initially empty disk reaches,
+ * so a wiped acceptor never looks like a later start of a restored one.
  */
 const STARTS = 1_000_000;
 const DRAW = 0;
@@ -43,10 +49,10 @@ const DRAW = 0;
 const AT_ONCE = 1_000;
 
 /**
- * Writes journal, roster and disk identity into an empty folder. Rejects like `openDiskIdentity` if the folder is not
- * empty. The roster is pending, not complete: the acceptor takes part once all other disks on the roster hold the same
- * one (R5), so that no empty or older disk can take its place. The disk identity comes last, because no acceptor starts
- * on a folder without one. Resolves with the record that the restored learner must keep about this acceptor.
+ * Writes the journal, roster and disk identity into an empty directory; rejects like `openDiskIdentity` if it is not
+ * empty. The roster is stored as pending, so the acceptor votes only once all other disks on it have the same roster
+ * (R5), and no empty or older disk can take their place. The identity is written last, because no acceptor starts on a
+ * directory without one. Resolves with the record that the restored learner must keep of this acceptor.
  */
 export async function writeRestored(disk: Disk, acceptor: RestoredAcceptor): Promise<Remembered> {
   const { owner, disks, ends, holder, ended, incarnation } = acceptor;
@@ -62,7 +68,7 @@ export async function writeRestored(disk: Disk, acceptor: RestoredAcceptor): Pro
   const segmentBytes = SEGMENT_BYTES_MIN + Math.ceil((2 * bytes) / SECTOR) * SECTOR;
   let fail: (error: Error) => void = () => undefined;
   const failed = new Promise<never>((_, reject) => (fail = reject));
-  // The callers below get this error. Until then, it must not end the process.
+  // Prevent an unhandled rejection. The error is reported by the `Promise.race` below.
   failed.catch(() => undefined);
   const { journal } = await openJournal(disk, {
     identity: { cluster: owner.cluster, acceptor: owner.id, disk: id },
@@ -79,7 +85,7 @@ export async function writeRestored(disk: Disk, acceptor: RestoredAcceptor): Pro
   return { start: STARTS, draw: DRAW, position: records.length - 1 };
 }
 
-/** A log whose slots were all voted for, chosen and dropped. */
+/** Encodes the state of a log whose slots below `end` are all chosen and trimmed. */
 function recordOf(log: string, end: number, incarnation: string): Uint8Array {
   assert(end > 0, 'R10', () => `log "${log}" ends at slot ${end}`);
   const promised: Ballot = { round: 1, proposer: 1, incarnation, kind: CLASSIC };

@@ -1,6 +1,6 @@
 /**
- * Reads segments record by record and determines how each ends. Used at a start, by `verify` and by `dump`. It changes
- * nothing.
+ * Scans segments record by record, verifies them, and determines how each ends. It is read-only, and is used at a start
+ * and by `synodctl journal verify` and `dump`.
  */
 import type { Disk, DiskFile } from '../base/disk.ts';
 import type { Header, RecordType } from './record.ts';
@@ -25,14 +25,14 @@ import { judgeTail } from './verdict.ts';
 
 const WINDOW_BYTES = 512 * 1024;
 
-/** Reads a file in large pieces, each with its own buffer. */
+/** A buffered file reader. Each refill allocates a new buffer, so views returned earlier stay valid. */
 export class Window {
   readonly #file: DiskFile;
   readonly #until: number;
   #bytes: Uint8Array = new Uint8Array(0);
   #from = 0;
 
-  /** `until`: nothing is read from there on. */
+  /** `until` is the offset at which reading stops, as if the file ended there. */
   constructor(file: DiskFile, until: number) {
     this.#file = file;
     this.#until = until;
@@ -60,7 +60,7 @@ export interface Found {
   readonly bytes: Uint8Array;
 }
 
-/** A segment whose beginning has been read. */
+/** An open segment whose start record has been read. */
 export interface OpenSegment {
   readonly segment: Segment;
   readonly start: SegmentStart;
@@ -114,28 +114,28 @@ export function sameIdentity(a: JournalIdentity, b: JournalIdentity): boolean {
   return a.cluster === b.cluster && a.acceptor === b.acceptor && a.disk === b.disk;
 }
 
-/** How a segment ends: the chain so far, or why it is refused. */
+/** The state at the end of a successfully scanned segment, which the next segment must continue. */
 export interface SegmentEnd {
   readonly kind: 'end';
-  /** The checksum of its last whole record. */
+  /** The header checksum of the last intact record. */
   readonly previous: number;
   /** The position of the next entry. */
   readonly next: number;
   readonly oldest: number;
-  /** The last whole record, and the checksum of the one before it. */
+  /** The last intact record, and the header checksum of the record before it. */
   readonly last: Found;
   readonly beforeLast: number;
   /**
-   * For the newest segment: what follows the last whole record. Undefined if the owner kept writing while a reader
-   * looked.
+   * For the newest segment, the verdict on what follows the last intact record. Undefined for other segments, and if a
+   * running acceptor appended during the scan.
    */
   readonly tail: TailVerdict | undefined;
 }
 
 /**
- * Reads the records of a segment. `until`: where it ends according to the next segment; undefined for the newest
- * segment, whose end is judged. Sets `end` and the index of the segment. In mode `read`, it leaves out what is written
- * while the end is judged.
+ * Scans the records of a segment, and fills in its `end` and its index. `until` is the end that the next segment's
+ * start record states; it is undefined for the newest segment, whose tail is classified instead. In mode `read`,
+ * records that a running acceptor appends during that classification are left out.
  */
 export async function scanSegment(
   open: OpenSegment,
@@ -172,11 +172,14 @@ export async function scanSegment(
     if (!whole || header === undefined) {
       if (until !== undefined || tail !== undefined) break;
       tail = judgeTail(await lookBehind(segment, seed, at, last.type));
-      // A running owner may have written here during the scan. Then the verdict does not count.
+      // Read this offset again with a fresh buffer. If a running acceptor has written a record here meanwhile, the
+      // verdict is discarded.
       window = new Window(segment.file, segment.size);
       continue;
     }
-    // Judging can mean reading the rest of the segment, so a reader might never catch up. A start leaves out nothing.
+    // A record appeared after the tail was classified. A read-only scan stops here, because each classification can
+    // read the rest of the segment and it might never catch up with the writer. A start (mode `write`) must not skip
+    // any record.
     const isLate = tail !== undefined && mode === 'read';
     tail = undefined;
     if (isLate) break;
@@ -199,7 +202,8 @@ export async function scanSegment(
     at += recordBytes(0, header.length);
   }
   segment.end = at;
-  // A segment gets its name only after its beginning is synced, so damage there is never a torn write.
+  // A segment is renamed into place only after its head is synced, so a missing head record is corruption, never a torn
+  // write.
   if (heads > 0) return refuse('damaged-start', at, next);
   if (until !== undefined && at !== until) return refuse('damaged-before-later-write', at, next);
   if (tail !== undefined && tail !== 'clean' && tail !== 'unmarked' && tail !== 'torn') return refuse(tail, at, next);
@@ -207,8 +211,8 @@ export async function scanSegment(
 }
 
 /**
- * The record at an offset: its header, if that is whole, and whether the whole record is. A record in the wrong place
- * counts as whole.
+ * Reads the record at an offset. `header` is undefined if it fails its checksum, and `whole` is false if the header or
+ * the payload does. A misplaced or truncated record is returned as whole, so that `findDamage` reports it.
  */
 async function recordAt(
   window: Window,
@@ -222,7 +226,9 @@ async function recordAt(
   return { header, bytes, whole: cut || header.offset !== at || payloadIsWhole(bytes, 0, header, seed) };
 }
 
-/** What is wrong with a record whose header is whole, given what belongs in its place. */
+/**
+ * Checks a record with a valid header against what is expected at its place. Returns the kind of damage, or undefined.
+ */
 function damageOf(
   header: Header,
   bytes: Uint8Array,
@@ -238,7 +244,9 @@ function damageOf(
   return undefined;
 }
 
-/** Collects what follows the last whole record of the newest segment. */
+/**
+ * Examines the sectors after the last intact record of the newest segment, and returns the evidence for `judgeTail`.
+ */
 async function lookBehind(segment: Segment, seed: number, at: number, type: RecordType): Promise<TailEvidence> {
   const last = type === 'entries' || type === 'mark' ? type : 'prologue';
   const word = patternWord(seed, segment.number);
@@ -271,7 +279,7 @@ async function lookBehind(segment: Segment, seed: number, at: number, type: Reco
   return { last, next, blankSector, beyond };
 }
 
-/** All segments of a folder, if they form one journal. */
+/** The result of a successful scan: all segments of one journal. */
 export interface Scanned {
   readonly kind: 'journal';
   /** Oldest first. Segments older than `end.oldest` are left over from a trim. */
@@ -281,8 +289,8 @@ export interface Scanned {
 }
 
 /**
- * Reads a whole journal, oldest segment first. Returns undefined if the folder contains none. Without an identity, that
- * of the first segment counts. The files of the result stay open; those of a refused journal are closed.
+ * Scans a whole journal, oldest segment first. Returns undefined if the directory has none. If `identity` is undefined,
+ * all segments must match the first one's. The files stay open on success, and are closed on a refusal.
  */
 export async function scanJournal(
   disk: Disk,
@@ -327,7 +335,7 @@ async function readAll(
   const seed = seedOf(oldest.start.disk);
   let end: SegmentEnd | undefined;
   for (const [i, open] of segments.entries()) {
-    // R6: a segment continues the previous one, exactly where that one ends.
+    // R6: each segment must continue the checksum chain and the positions of the previous one.
     if (end !== undefined && (open.header.previous !== end.previous || open.header.first !== end.next))
       return { kind: 'refused', damage: 'broken-chain', file: open.segment.name, offset: 0, position: end.next };
     const scanned = await scanSegment(open, seed, segments[i + 1]?.start.previousEnd, mode, visit);
@@ -344,7 +352,7 @@ function missing(number: number, before: readonly OpenSegment[]): Refusal {
   return { kind: 'refused', damage: 'missing-segment', file: segmentName(number), offset: 0, position };
 }
 
-/** The entries in the head of a segment that was scanned before. */
+/** Returns the entries in the head of a segment that has already been scanned. */
 export async function readHead(open: OpenSegment, seed: number): Promise<Uint8Array[]> {
   const window = new Window(open.segment.file, open.segment.end);
   const entries: Uint8Array[] = [];
@@ -359,7 +367,7 @@ export async function readHead(open: OpenSegment, seed: number): Promise<Uint8Ar
   return entries;
 }
 
-/** The verdict on a journal that was not refused. */
+/** Converts the end of a successful scan into a `Verdict`. */
 export function tailVerdict({ tail, last, next }: SegmentEnd, newest: Segment | undefined): Verdict {
   const file = newest?.name ?? '';
   if (tail === 'torn') return { kind: 'torn', file, offset: newest?.end ?? 0, position: next };

@@ -1,7 +1,7 @@
 /**
- * A segment: one file of fixed size with consecutive records. It is created as a temporary file, preallocated, synced,
- * given its start and head, synced again, and only then renamed to the name under which a start looks for it. A visible
- * segment therefore always has a whole beginning, and a lack of space shows before any record depends on it (R4).
+ * A segment is one fixed-size file of consecutive records. It is created under a temporary name, preallocated and
+ * synced, given its start record and head (a snapshot of the owner's state), synced again, and only then renamed. So a
+ * visible segment always has an intact beginning, and a lack of space shows before any record depends on the file (R4).
  */
 import { SynodError } from '../base/errors.ts';
 import { decodeText } from '../base/text.ts';
@@ -21,7 +21,7 @@ export interface SegmentStart extends JournalIdentity {
   readonly format: number;
   /** Size of this file in bytes. */
   readonly size: number;
-  /** Where the previous segment ends. What follows there is not part of the journal. */
+  /** The offset at which the previous segment ends. Later bytes in that file are not part of the journal. */
   readonly previousEnd: number;
   /** Number of records in the head; −1 for a segment without one, which cannot be the oldest. */
   readonly heads: number;
@@ -35,12 +35,12 @@ export interface Segment {
   readonly first: number;
   readonly hasHead: boolean;
   size: number;
-  /** The end of its last synced record. */
+  /** The file offset after its last synced record. */
   end: number;
   /** A sparse index: positions of entries and the offsets of their records, about 64 KiB apart. */
   readonly positions: number[];
   readonly offsets: number[];
-  /** Reads in progress. The file of a dropped segment is closed after the last of them. */
+  /** Number of reads in progress. The file of a dropped segment is closed when the last one ends. */
   readers: number;
   dropped: boolean;
 }
@@ -52,12 +52,13 @@ export interface Tail {
   readonly oldest: number;
   readonly previous: number;
   readonly next: number;
-  /** The last write is certainly synced. */
+  /** True if the last entries are provably synced, so that no sync mark is needed. */
   readonly marked: boolean;
 }
 
 /**
- * Space after the last entries of a segment that is reserved for marks: trimming must be possible when nothing else is.
+ * Bytes at the end of each segment that are reserved for marks. A trim writes a mark, and must work even when the
+ * journal is full.
  */
 export const MARK_RESERVE = 8 * SECTOR;
 const INDEX_EVERY = 64 * 1024;
@@ -83,7 +84,7 @@ export function isTemporary(name: string): boolean {
   return /^\d{10}\.tmp$/.test(name);
 }
 
-/** Adds a record to the index if the last note is far enough away. */
+/** Adds a record to the sparse index, if it is at least `INDEX_EVERY` bytes after the last indexed one. */
 export function indexRecord(segment: Segment, position: number, offset: number): void {
   const last = segment.offsets[segment.offsets.length - 1];
   if (last !== undefined && offset - last < INDEX_EVERY) return;
@@ -100,8 +101,8 @@ export interface Blank {
 }
 
 /**
- * Preallocates the file of a segment. It is synced in small pieces, so that the syncs of records written at the same
- * time never wait for the whole file. `reused`: a temporary file that is no larger, and is overwritten.
+ * Preallocates the file for a segment. It syncs in small steps, so that concurrent syncs of records never wait for the
+ * whole file. `reused` names a temporary file, no larger than `size`, to overwrite instead of creating a new one.
  */
 export async function prepareBlank(
   disk: Disk,
@@ -122,7 +123,7 @@ export async function prepareBlank(
   return { file, name, number, size };
 }
 
-/** Preallocates the bytes [from, to), and syncs them. */
+/** Fills the bytes [from, to) with the preallocation pattern, and syncs them. */
 export async function fill(file: DiskFile, from: number, to: number, word: Uint8Array): Promise<void> {
   let unsynced = 0;
   const piece = patternBytes(word, Math.min(FILL_BYTES, to - from));
@@ -133,7 +134,7 @@ export async function fill(file: DiskFile, from: number, to: number, word: Uint8
   await file.sync();
 }
 
-/** Frees the space of a file that does not become a segment. It never fails. */
+/** Closes and deletes a temporary file that will not become a segment. Never rejects. */
 export async function discard(
   disk: Disk,
   { name, file }: { readonly name: string; readonly file?: DiskFile },
@@ -143,24 +144,26 @@ export async function discard(
   await disk.remove(name).catch(ignore);
 }
 
-/** The beginning of a segment. */
+/** What `beginSegment` writes at the beginning of a segment. */
 export interface Beginning {
   readonly identity: JournalIdentity;
   readonly seed: number;
   readonly first: number;
   readonly oldest: number;
-  /** The checksum of the last record before it, and where that record ends. */
+  /** The header checksum and the end offset of the previous segment's last record. */
   readonly previous: number;
   readonly previousEnd: number;
-  /** Undefined: a segment without a head, which continues the previous one. */
+  /**
+   * The snapshot of the owner's state. Undefined creates a segment without a head, which depends on the previous one.
+   */
   readonly heads: readonly Uint8Array[] | undefined;
-  /** Entries of the last write, written again (R6). */
+  /** Entries that crash recovery copies from the previous segment's last record (R6); otherwise empty. */
   readonly entries: readonly Uint8Array[];
 }
 
 /**
- * Writes the beginning of a segment into a blank file, syncs it and gives it its name. `headBytes`: before its first
- * entry.
+ * Writes the first records into a preallocated file, syncs it, and renames it to a segment. The returned `headBytes` is
+ * the size of the start record and head.
  */
 export async function beginSegment(
   disk: Disk,
@@ -169,7 +172,7 @@ export async function beginSegment(
 ): Promise<{ readonly segment: Segment; readonly previous: number; readonly headBytes: number }> {
   const { bytes, previous, entriesAt, size } = compose(blank, beginning);
   const word = patternWord(beginning.seed, blank.number);
-  // A large head does not take space from the entries: the file grows accordingly.
+  // Grow the file if the head is large, so that half of the preallocated size remains for entries.
   if (size > blank.size) await fill(blank.file, blank.size, size, word);
   await blank.file.write(0, bytes);
   await blank.file.sync();
@@ -201,7 +204,7 @@ interface Composed {
   readonly size: number;
 }
 
-/** The first records of a segment: its start, its head, and the rewritten entries, if any. */
+/** Encodes the first records of a segment: its start record, its head, and any copied entries. */
 function compose(blank: Blank, b: Beginning): Composed {
   const heads = b.heads === undefined ? undefined : groups(b.heads);
   const bodies = (heads ?? []).map((group) => ({ size: bytesOf(group), group }));
@@ -219,7 +222,8 @@ function compose(blank: Blank, b: Beginning): Composed {
         heads: heads?.length ?? -1,
       } satisfies SegmentStart),
     );
-  // The length of the text depends by a digit or two on the size that it contains. One spare sector is enough for that.
+  // The start record contains the file size, which in turn depends on the record's length. Break the cycle by assuming
+  // the longest possible number.
   const startMax = recordBytes(1, startText(2 ** 32).length);
   const total = startMax + headBytes + entriesBytes;
   const size = Math.max(blank.size, align(total + blank.size / 2));
@@ -278,7 +282,7 @@ function parsed(text: Uint8Array): unknown {
   try {
     return JSON.parse(decodeText(text));
   } catch {
-    // The record is whole, but its contents are not ours: this is a verdict, not a failure of the scan.
+    // The checksum was valid but the text is not JSON. The caller reports that as damage, so do not throw.
     return undefined;
   }
 }

@@ -1,7 +1,7 @@
 /**
- * A small file beside the journal, replaced as a whole: written aside, synced, renamed, and the folder synced, so that
- * a crash leaves the old or the new. The file for the next replacement is made before it is needed: a full disk refuses
- * new slots (R4), and does not end a process that only has to remember what it heard of others.
+ * Atomically replaces a small file beside the journal: writes a temporary file, syncs it, renames it, and syncs the
+ * directory, so that a crash leaves the old or the new version. The next temporary file is allocated in advance. A full
+ * disk then only refuses new slots (R4), and does not stop the acceptor from recording other acceptors' starts.
  *
  *   4 bytes  CRC-32 of the rest, big-endian
  *   rest     the record
@@ -12,9 +12,9 @@ import { REPLACE_DISK } from '../membership/refusals.ts';
 import { isShortage } from '../base/disk.ts';
 import type { Disk } from '../base/disk.ts';
 
-/** A roster of 65,535 acceptors is smaller than this. */
+/** Maximum bytes read from a file. Even a roster of 65,535 acceptors is smaller. */
 const BYTES_MAX = 16 * 1024 * 1024;
-/** Allocated for the next replacement: one block on most file systems, enough for the roster of a usual cluster. */
+/** Bytes allocated in advance for the next version: one block on most file systems, and enough for a typical roster. */
 const DRAFT_BYTES = 4_096;
 
 /** Reads the record; undefined if there is no such file. Rejects with DATA_LOSS if it is damaged. */
@@ -49,7 +49,7 @@ export async function writeSmallFile(disk: Disk, name: string, record: Uint8Arra
   await reserveDraft(disk, temporary);
 }
 
-/** Writes the bytes to a draft, and gives it the name, durably. */
+/** Writes the bytes to the temporary file `draft`, and durably renames it to `name`. */
 export async function replaceFile(disk: Disk, draft: string, name: string, bytes: Uint8Array): Promise<void> {
   await replaceBytes(disk, draft, bytes, true);
   await disk.rename(draft, name);
@@ -57,8 +57,9 @@ export async function replaceFile(disk: Disk, draft: string, name: string, bytes
 }
 
 /**
- * Creates the file for the next replacement, from the space that the last one freed. Without space, the next one may
- * still find some. It is not synced, like its name: a write is enough to take the space, and the caller waits.
+ * Allocates the temporary file for the next replacement, using the space that the last one freed. A full disk is
+ * ignored, because there may be space again by then. Nothing is synced: a write suffices to claim the space, and the
+ * caller is waiting.
  */
 async function reserveDraft(disk: Disk, temporary: string): Promise<void> {
   try {
@@ -71,7 +72,7 @@ async function reserveDraft(disk: Disk, temporary: string): Promise<void> {
 async function replaceBytes(disk: Disk, temporary: string, bytes: Uint8Array, syncs: boolean): Promise<void> {
   const file = await disk.open(temporary, 'create');
   try {
-    // Not truncated first: the space may be allocated already.
+    // Overwrite before truncating, to keep the space that `reserveDraft` allocated.
     await file.write(0, bytes);
     await file.truncate(bytes.length);
     if (syncs) await file.sync();

@@ -1,6 +1,6 @@
 /**
- * The small files beside an acceptor's journal: its roster with its starts and what it remembers of others (R5), its
- * configurations (R17), and the mark of a refused start.
+ * The small files beside an acceptor's journal: the roster, with this acceptor's starts and its records of the others
+ * (R5); the configurations (R17); and the marker of a refused disk.
  */
 import { SynodError } from '../base/errors.ts';
 import type { RosterState } from '../membership/introduction.ts';
@@ -17,9 +17,10 @@ import { decodeConfigurationState, encodeConfigurationState } from '../wire/code
 const ROSTER = 'roster';
 
 /**
- * Reads the roster of a configuration from the whole folder. It is durable before the acceptor takes part, so a missing
- * one is DATA_LOSS if the journal proves that (`tookPart`). Otherwise the folder is new, or is older than its roster,
- * which the other acceptors will report (R5).
+ * Reads the roster of configuration `number`; `disk` is the whole directory, not a part. The roster is durable before
+ * the acceptor first promises or votes, so a missing file is DATA_LOSS if the journal shows that it has (`tookPart`).
+ * Otherwise the directory is either new, or rolled back to before its roster, which the other acceptors will detect
+ * (R5).
  */
 export async function readRoster(disk: Disk, number = 1, tookPart = false): Promise<RosterState> {
   const name = prefixOf(number) + ROSTER;
@@ -40,8 +41,8 @@ export function writeRoster(disk: Disk, state: RosterState): Promise<void> {
 const CONFIGURATIONS = 'configurations';
 
 /**
- * What the disk knows of configurations (R17). The file is missing until a change is proposed. Rejects with DATA_LOSS
- * if it is damaged.
+ * Reads the stored configurations (R17). The file does not exist until a change is proposed. Rejects with DATA_LOSS if
+ * it is damaged.
  */
 export async function readConfigurations(disk: Disk): Promise<ConfigurationState> {
   return (await readSmallFile(disk, CONFIGURATIONS, decodeConfigurationState)) ?? NO_CHANGE;
@@ -63,10 +64,10 @@ const REFUSED = 'refused';
 const REASON_BYTES_MAX = 4_096;
 
 /**
- * Marks a data directory that lacks entries or a start that its disk has reported (R5). Each start raises the start
- * number, and may write a little before the member with the proof reaches it. Without the mark, the directory would
- * catch up with that proof, and pass for the right one. The name alone counts, so it is made durable first: a full disk
- * may not take the text.
+ * Permanently marks a data directory that was found to be rolled back (R5). Each start increments the start number, and
+ * may write a little before the member that can prove the rollback connects. Without the marker, repeated restarts
+ * would overtake that proof, and the directory would pass the check. Only the file's existence matters, so it is made
+ * durable before the text, for which a full disk may have no room.
  */
 export async function markRefused(disk: Disk, reason: string): Promise<void> {
   const file = await disk.open(REFUSED, 'create');
@@ -79,7 +80,7 @@ export async function markRefused(disk: Disk, reason: string): Promise<void> {
   }
 }
 
-/** Rejects with DATA_LOSS if the folder is marked. */
+/** Rejects with DATA_LOSS if `markRefused` has marked this directory. */
 export async function requireUnrefused(disk: Disk): Promise<void> {
   if (!(await disk.list()).includes(REFUSED)) return;
   const file = await disk.open(REFUSED, 'read');

@@ -1,24 +1,25 @@
 /**
- * The ways in which a journal can end, as a closed list (R6). `judgeTail` covers everything that a scan can find after
- * the last whole record of the newest segment. Whatever it neither keeps nor cuts is refused, because it may be a
- * promise or a vote that was sent.
+ * Classifies how a journal ends (R6). `judgeTail` covers everything that a scan can find after the last intact record
+ * of the newest segment. Damage that is not provably a torn write is refused, because it may hide a promise or vote
+ * that was already sent.
  */
 import { assertNever } from '../base/assert.ts';
 import { SynodError } from '../base/errors.ts';
 import { REPLACE_DISK } from '../membership/refusals.ts';
 
 export type Verdict =
-  /** The folder contained no journal, and a new one was created. */
+  /** The directory contained no journal, and a new one was created. */
   | { readonly kind: 'new' }
-  /** Everything is whole, and the last write is certainly synced. */
+  /** All records are intact, and the last write is provably synced. */
   | { readonly kind: 'clean' }
   /**
-   * The last write is whole, but no mark follows: it may only be in the page cache, so it is written again elsewhere.
+   * The last record is intact, but no sync mark follows. It may exist only in the page cache, so it is copied to a new
+   * segment.
    */
   | { readonly kind: 'unmarked'; readonly file: string; readonly offset: number; readonly position: number }
   /**
-   * The last write was torn: some of its sectors were never written, so its sync never returned and its contents were
-   * never reported. It is cut off.
+   * The last write is torn: some of its sectors were never written. Its sync cannot have returned, so nothing that
+   * depends on it was sent, and it is discarded.
    */
   | { readonly kind: 'torn'; readonly file: string; readonly offset: number; readonly position: number }
   | Refusal;
@@ -45,18 +46,21 @@ export type Damage =
   | 'broken-chain'
   | 'malformed-record';
 
-/** What follows the last whole record of the newest segment. */
+/** What a scan found after the last intact record of the newest segment. */
 export interface TailEvidence {
-  /** The type of the last whole record. */
+  /** The type of the last intact record. `prologue` is a segment's start record or head. */
   readonly last: 'prologue' | 'entries' | 'mark';
   /**
-   * The sector where the next record would begin. `none`: the file ends there. `blank`: preallocated contents.
-   * `header`: a whole header with a damaged payload. `garbage`: anything else.
+   * The contents of the sector where the next record would begin. `none`: the file ends there. `blank`: the
+   * preallocation pattern. `header`: a valid header with a damaged payload. `garbage`: anything else.
    */
   readonly next: 'none' | 'blank' | 'header' | 'garbage';
-  /** With `header`: at least one whole sector of that record still has preallocated contents. */
+  /** If `next` is `header`: whether a sector of that record still holds the preallocation pattern. */
   readonly blankSector: boolean;
-  /** What follows that record, or that sector if the length of the record is unknown. */
+  /**
+   * What follows that record (or that sector, if there is no header): only the pattern, other data, or a valid record
+   * header.
+   */
   readonly beyond: 'blank' | 'written' | 'record';
 }
 
@@ -70,11 +74,12 @@ export function judgeTail(tail: TailEvidence): TailVerdict {
       return tail.last === 'entries' ? 'unmarked' : 'clean';
     case 'blank':
       if (tail.beyond === 'record') return 'damaged-before-later-write';
-      // Sectors of a write whose first sector was never written: torn.
+      // The first sector is blank but later ones are written: the disk persisted only part of the last write.
       if (tail.beyond === 'written') return 'torn';
       return tail.last === 'entries' ? 'unmarked' : 'clean';
     case 'header':
-      // The length is known, so whatever follows was written later, after this record was synced.
+      // The header gives the record's length. Data after it belongs to a later write, which began only after this
+      // record was synced.
       if (tail.beyond !== 'blank') return 'damaged-before-later-write';
       return tail.blankSector ? 'torn' : 'rotten-last-write';
     case 'garbage':
@@ -99,12 +104,12 @@ const WHAT: Record<Damage, string> = {
 };
 
 /**
- * What to do about a journal that has lost something. An older copy of the disk knows less than it has told others
- * (R5).
+ * Advice for a journal that has lost entries. Restoring an older copy is no remedy, because it lacks promises and votes
+ * that were already sent (R5).
  */
 export const ENTRIES_LOST = `Entries that others rely on may be lost, so it does not start. Do not put an older copy in its place: that is refused. ${REPLACE_DISK}`;
 
-/** The error of a start whose journal is refused. */
+/** Builds the error with which a start fails when its journal is refused. */
 export function refusalError(refusal: Refusal, detail = ''): SynodError {
   const { file, offset, position, damage } = refusal;
   const advice =

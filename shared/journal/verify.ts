@@ -1,6 +1,6 @@
 /**
- * Reads a journal from outside, for `synodctl journal verify` and `dump`. It changes nothing and works while the owner
- * writes, rotates and trims.
+ * Reads a journal for `synodctl journal verify` and `dump`. It is read-only, and works while a running acceptor writes,
+ * rotates and trims.
  */
 import { decodeText } from '../base/text.ts';
 import type { Disk } from '../base/disk.ts';
@@ -12,7 +12,7 @@ import type { JournalIdentity } from './segment.ts';
 import type { Refusal, Verdict } from './verdict.ts';
 
 export interface JournalReport {
-  /** The verdict that a start would reach. `new`: the folder contains no journal. */
+  /** The verdict that a start would reach. `new` means that the directory contains no journal. */
   readonly verdict: Verdict;
   readonly identity: JournalIdentity | undefined;
   readonly segments: readonly SegmentReport[];
@@ -21,7 +21,10 @@ export interface JournalReport {
   /** The first and the newest position; −1 if there is none. */
   readonly first: number;
   readonly newest: number;
-  /** The owner keeps writing. The report is about the records up to `newest`; the end was not judged. */
+  /**
+   * Set if a running acceptor appended during the scan. The report then covers the records up to `newest`, and says
+   * nothing about the tail.
+   */
   readonly isBeingWritten?: true;
 }
 
@@ -59,12 +62,12 @@ export type DumpItem =
       readonly oldest: number;
     };
 
-/** How often a scan is repeated because the owner wrote or trimmed during it. */
+/** Maximum number of rescans when a running acceptor writes or trims during the scan. */
 const TRIES = 5;
 
 /**
- * Reads all records and returns the verdict that a start would reach. A half-written record of a running owner can look
- * like damage, so damage counts only if a second look finds the same in the same place.
+ * Reads all records, and returns the verdict that a start would reach. A record that a running acceptor is still
+ * writing can look damaged, so damage is reported only if a second scan finds the same damage at the same place.
  */
 export async function verifyJournal(disk: Disk): Promise<JournalReport> {
   let before: JournalReport | undefined;
@@ -75,7 +78,7 @@ export async function verifyJournal(disk: Disk): Promise<JournalReport> {
       if (before !== undefined && sameVerdict(before.verdict, report.verdict)) return report;
       before = report;
     } catch (error) {
-      // A trim removed a segment after the folder was listed.
+      // Retry on ENOENT: a trim removed a segment after the directory was listed.
       if (diskErrorCode(error) !== 'ENOENT' || i >= TRIES) throw error;
     }
   }
