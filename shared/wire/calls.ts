@@ -1,59 +1,74 @@
-/** What a handler knows of its call. The server implements this on sockets, and the simulator in memory. */
+/**
+ * The interface between a gRPC handler and its transport. The server implements it on sockets, and the simulator in
+ * memory.
+ */
 import type { Caller } from './codec/header.ts';
 
 export interface Call {
-  /** Whose rights the call has. */
+  /** The authenticated caller, whose permissions apply to the call. */
   readonly caller: Caller | undefined;
-  /** Whether a certificate proves `caller`. */
+  /** Whether `caller` was authenticated by a TLS certificate. */
   readonly hasCertificate: boolean;
   /** Address and port of the client. */
   readonly peer: string;
-  /** Whose work this is for the scheduler and the budget. */
+  /** The key under which the scheduler and the memory budget account for this call, to share fairly between callers. */
   readonly source: string;
-  /** Milliseconds until nobody waits for the answer any more; Infinity on a stream without a deadline. */
+  /** Milliseconds until the call's deadline; Infinity for a stream without one. */
   readonly timeoutMs: number;
-  /** Whether the client has given up, or the call has ended in another way. */
+  /** Whether the client has cancelled the call, or it has ended in another way. */
   readonly isCancelled: boolean;
-  /** What the client sent beside its request under this name. */
+  /** Returns the value of the request's metadata header with this name. */
   metadata(name: string): string | undefined;
-  /** Calls back once when `isCancelled` becomes true, or at once if it is. */
+  /** Calls back once when `isCancelled` becomes true, or immediately if it already is. */
   onCancelled(callback: () => void): void;
   offCancelled(callback: () => void): void;
   /**
-   * For calls that wait for other clients, as for a lock. Calls back once if the server is to stop before the call has its answer. The call
-   * gives its permit back, because those for which it waits may need it.
+   * For handlers that wait for other clients, as a lock does. Calls back once if the server begins to shut down before
+   * the call is answered. It also releases the call's memory permit, which the clients that it waits for may need.
    */
   onStopping(callback: () => void): void;
 }
 
-/** A call with several answers. However it ends, it counts as cancelled afterwards. */
+/** A call with a stream of responses. Once it has ended, for whatever reason, `isCancelled` is true. */
 export interface Stream<Res> extends Call {
-  /** Never drops the message. False if the window is full now: send more only after `onDrain`. */
+  /**
+   * Sends a message, and never drops it. Returns false if the send buffer is now full; wait for `onDrain` before
+   * sending more.
+   */
   send(message: Res): boolean;
-  /** The same for the next piece of an encoded message of `length` bytes. Nothing else may be sent until it is whole. */
+  /**
+   * Like `send`, for the next piece of an encoded message whose total size is `length`. No other message may be sent
+   * until all pieces are.
+   */
   sendPiece(piece: Uint8Array, length: number): boolean;
-  /** Bytes that were sent and that the other side has not taken. */
+  /** Bytes passed to `send` that the peer has not accepted yet. */
   readonly unsentBytes: number;
-  /** Called when a full window has capacity again. */
+  /** Called when the send buffer has room again after being full. */
   onDrain: (() => void) | undefined;
   /** Ends the stream once everything is sent. */
   end(): void;
-  /** Ends it now, with the status of this error. */
+  /** Ends the stream immediately, with the gRPC status for this error. */
   fail(error: unknown): void;
-  /** No messages come until `resume`, and the other side can send no more than its window. */
+  /** Stops delivering messages until `resume`. Flow control then blocks the peer once its window is full. */
   pause(): void;
   resume(): void;
 }
 
-/** Takes the messages of a stream. What it throws, now or later, fails the stream. */
+/** Receives the messages of a stream. An exception or rejected promise fails the stream. */
 export interface Listener<Req> {
-  /** A client's message keeps its permit until the promise settles. Later messages do not wait for that. */
+  /**
+   * Handles one message. If it returns a promise, a client's message keeps its memory permit until that settles; later
+   * messages are delivered without waiting.
+   */
   onMessage(message: Req): void | Promise<void>;
-  /** The other side sends no more. */
+  /** Called when the peer has finished sending. */
   onEnd(): void;
 }
 
-/** An answer that may not fit into memory: its encoded bytes, produced as the socket takes them. They must add up to `length`. */
+/**
+ * A response that may be too large for memory. Its encoded bytes are produced lazily, as the socket accepts them, and
+ * must add up to `length`.
+ */
 export class Pieces {
   readonly length: number;
   readonly pieces: AsyncIterable<Uint8Array>;
@@ -68,7 +83,10 @@ export type UnaryHandler<Req, Res> = (request: Req, call: Call) => Res | Pieces 
 export type ServerStreamHandler<Req, Res> = (request: Req, stream: Stream<Res>) => void | Promise<void>;
 export type BidiHandler<Req, Res> = (stream: Stream<Res>) => Listener<Req>;
 
-/** Sends a message. Resolves with true once the stream has capacity for more, and with false if it has ended. It takes over `onDrain`. */
+/**
+ * Sends a message with backpressure: resolves with true once the stream has room for more, or with false if it has
+ * ended. It overwrites `stream.onDrain`.
+ */
 export function sendPaced<Res>(stream: Stream<Res>, message: Res): Promise<boolean> {
   return stream.send(message) ? Promise.resolve(!stream.isCancelled) : drained(stream);
 }

@@ -1,4 +1,7 @@
-/** Encoding for what is sent with every call. A new writer for each message would add half or more to the time for a small one: under a microsecond. */
+/**
+ * Cheaper protobuf encoding for messages on the hot path. Allocating a writer costs under a microsecond, but that adds
+ * half or more to the time for a small message, so one writer is reused.
+ */
 import { BinaryWriter } from '@bufbuild/protobuf/wire';
 
 /** The part of a generated message that is used here. */
@@ -6,22 +9,22 @@ interface Encoder<T> {
   encode(message: T, writer: BinaryWriter): BinaryWriter;
 }
 
-/** A writer keeps the buffer of its longest message, so it is not used again after one above this size. */
+/** A writer retains a buffer as large as its longest message, so it is discarded after a message above this size. */
 const KEPT_BYTES_MAX = 64 * 1024;
 
 let idle: BinaryWriter | undefined;
 
-/** The bytes of a message, in memory of their own. */
+/** Encodes a message with the shared writer. The result does not share memory with the writer. */
 export function encoded<T>(type: Encoder<T>, message: T): Uint8Array {
   const writer = idle ?? new BinaryWriter();
-  // If the message cannot be encoded, the writer holds a part of it.
+  // Take the writer out of the pool first. If encoding throws, it holds a partial message and must not be reused.
   idle = undefined;
   const bytes = type.encode(message, writer).finish();
   if (bytes.length <= KEPT_BYTES_MAX) idle = writer;
   return bytes;
 }
 
-/** The same method, whose answers are `encoded`. */
+/** Returns the method definition, changed to encode its responses with the shared writer. */
 export function withSharedWriter<M extends { readonly responseSerialize: (message: T) => Buffer }, T>(
   method: M,
   answer: Encoder<T>,
@@ -34,7 +37,7 @@ interface Answering<T> {
   readonly responseDeserialize: (bytes: Buffer) => T;
 }
 
-/** The same method, whose answers may be encoded already. */
+/** Returns the method definition, changed so that a handler may also return a response that is already encoded. */
 export function orEncoded<M extends object, T>(
   method: M & Answering<T>,
 ): Omit<M, keyof Answering<T>> & Answering<T | Buffer> {
@@ -44,7 +47,10 @@ export function orEncoded<M extends object, T>(
   };
 }
 
-/** The same method, for an answer that many calls share and nobody changes: it is encoded for the first of them only. */
+/**
+ * Returns the method definition, changed to cache each response object's encoding. Use it when many calls return the
+ * same immutable object.
+ */
 export function withSharedAnswers<M extends { readonly responseSerialize: (message: never) => Buffer }>(method: M): M {
   const known = new WeakMap<object, Buffer>();
   const responseSerialize = (message: object): Buffer => {

@@ -1,17 +1,20 @@
 /**
- * Limits on the parts of a message: its tags, lengths and short numbers. Most fields have two. An empty field of two bytes may become an
- * object of hundreds, so the size of a message says little about the memory and the time that it takes.
+ * Limits the number of "parts" in a protobuf message: its tags, lengths and 32-bit varints, of which most fields have
+ * two. A limit on bytes is not enough, because an empty two-byte field can decode into an object of hundreds of bytes.
  */
 import { BinaryReader } from '@bufbuild/protobuf/wire';
 
 export const PARTS_MAX = {
-  /** Of a request. */
+  /** The limit for a request. */
   request: 50_000,
-  /** Of an answer, and of a frame between members. Senders fill a frame to about 1 MiB, and a part takes at least one byte. */
+  /**
+   * The limit for a response, and for a frame between members. Senders fill a frame to about 1 MiB, and a part takes at
+   * least one byte.
+   */
   bulk: 1_000_000,
 } as const;
 
-/** Of the message that is being decoded. They stand here, so that a message costs no closures. */
+/** Counters for the message being decoded. They are module variables, so that decoding allocates no closures. */
 let partsLeft = 0;
 let partsLimit = 0;
 let characters = 0;
@@ -32,7 +35,10 @@ class CountingReader extends BinaryReader {
   }
 }
 
-/** Decodes with generated code, and counts the parts and the characters of texts. Throws as soon as there are more than `partsMax`. */
+/**
+ * Runs a generated decoder, and counts the message's parts and the characters of its strings. Throws as soon as the
+ * parts exceed `partsMax`.
+ */
 export function decodeCounting<T>(
   decode: (bytes: Buffer) => T,
   bytes: Uint8Array,
@@ -40,12 +46,15 @@ export function decodeCounting<T>(
 ): { message: T; parts: number; characters: number } {
   partsLeft = partsLimit = partsMax;
   characters = 0;
-  // Generated code takes a reader in the place of bytes.
+  // A generated decoder also accepts a reader instead of bytes, although the type here says Buffer.
   const message = decode(new CountingReader(bytes) as unknown as Buffer);
   return { message, parts: partsMax - partsLeft, characters };
 }
 
-/** Decodes under the same limit. A part takes at least one byte, so a message of up to `partsMax` bytes is not counted. */
+/**
+ * Decodes a message with at most `partsMax` parts. One of up to `partsMax` bytes skips the counting, because each part
+ * takes at least one byte.
+ */
 export function decodeLimited<B extends Uint8Array, T>(decode: (bytes: B) => T, bytes: B, partsMax: number): T {
   if (bytes.length <= partsMax) return decode(bytes);
   return decodeCounting(decode as (bytes: Uint8Array) => T, bytes, partsMax).message;

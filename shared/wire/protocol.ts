@@ -1,10 +1,19 @@
-/** Decides which builds may run in one cluster. docs/internals/protocol.md says when the number must rise. */
+/**
+ * The protocol version, which decides which builds may run in one cluster. docs/internals/protocol.md says when to
+ * raise it.
+ */
 import { SynodError } from '../base/errors.ts';
 
-/** Members whose builds have the same number work together. The chart and the Python acceptor repeat it. */
+/**
+ * Members work together only if their builds have the same version. The Helm chart and the Python acceptor have copies
+ * of this number.
+ */
 export const PROTOCOL = 1;
 
-/** Throws FAILED_PRECONDITION unless the number is that of this build. Releases up to 0.3.0 state no number. */
+/**
+ * Throws FAILED_PRECONDITION unless the peer's protocol version is this build's. Releases up to 0.3.0 send none, which
+ * counts as 0.
+ */
 export function checkProtocol(role: string, id: number, protocol = 0): void {
   if (protocol === PROTOCOL) return;
   throw new SynodError(

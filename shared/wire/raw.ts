@@ -1,24 +1,29 @@
 /**
- * How services encode and decode their messages.
+ * Adapts generated gRPC method definitions, to control how their messages are encoded and decoded.
  *
- * The messages of busy streams stay bytes: what is sent has been encoded before, possibly for several receivers, and what arrives is a
- * Buffer for the codec. gRPC's own encoding would run once for every acceptor.
+ * Busy streams use "raw" methods, whose messages stay bytes. The sender can then encode a frame once for all acceptors,
+ * where gRPC would encode it once for each.
  *
- * Requests of the other methods are decoded as generated, but without exceptions: gRPC would turn one into INTERNAL without a reason, but
- * the caller needs INVALID_ARGUMENT and the cause (R15).
+ * Other methods use the generated decoder, but a malformed request yields an error object instead of an exception. gRPC
+ * would turn an exception into a bare INTERNAL, whereas the caller needs INVALID_ARGUMENT and the cause (R15).
  */
 import { messageOf, SynodError } from '../base/errors.ts';
 import { PARTS_MAX, decodeCounting, decodeLimited } from './parts.ts';
 
-/** The memory that one part of a request may come to, and how many are not worth a note. */
+/**
+ * `PART_BYTES` is the most heap that one decoded part of a request (see parts.ts) is expected to take. Requests of up
+ * to `FEW_PARTS` are too small to account for.
+ */
 const PART_BYTES = 200;
 const FEW_PARTS = 32;
-/** A text is a copy on the heap, and one character beyond Latin-1 makes all of them take two bytes. */
+/**
+ * Heap bytes per character of a decoded string. One character beyond Latin-1 makes V8 use two bytes for all of them.
+ */
 const CHARACTER_BYTES = 2;
 
 const decodedBytes = new WeakMap<object, number>();
 
-/** About how much memory the fields of a request take, beyond its bytes. */
+/** Returns the estimated heap size of a decoded request, in addition to its encoded bytes; 0 for a small one. */
 export function decodedBytesOf(request: unknown): number {
   return decodedBytes.get(request as object) ?? 0;
 }
@@ -43,7 +48,7 @@ export interface RawMethod {
   readonly responseDeserialize: (frame: Buffer) => Buffer;
 }
 
-/** The same method with messages as bytes. */
+/** Returns a method definition whose requests and responses stay bytes. */
 export function raw(method: Pick<Method, 'path' | 'requestStream' | 'responseStream'>): RawMethod {
   const { path, requestStream, responseStream } = method;
   return {
@@ -58,8 +63,8 @@ export function raw(method: Pick<Method, 'path' | 'requestStream' | 'responseStr
 }
 
 /**
- * A service as a server registers it: the named methods raw, the others as generated. If a request cannot be decoded, the handler gets a
- * SynodError INVALID_ARGUMENT instead; the wrapper of the handlers throws it.
+ * Prepares a generated service definition for the server, making `rawMethods` raw. For the other methods, a request
+ * that cannot be decoded becomes a SynodError INVALID_ARGUMENT, which the wrapper around the handlers throws.
  */
 export function served<S extends object, K extends keyof S = never>(
   service: S,
@@ -94,7 +99,7 @@ function tolerant(method: Method): Method {
 }
 
 function decodeRequest(method: Method, bytes: Buffer): unknown {
-  // A part takes at least one byte.
+  // A request this short cannot have more than `FEW_PARTS` parts, so skip the counting.
   if (bytes.length <= FEW_PARTS) return method.requestDeserialize(bytes);
   const { message, parts, characters } = decodeCounting(method.requestDeserialize, bytes, PARTS_MAX.request);
   const held = parts * PART_BYTES + characters * CHARACTER_BYTES;
@@ -102,10 +107,16 @@ function decodeRequest(method: Method, bytes: Buffer): unknown {
   return message;
 }
 
-/** These answers hold the history of configurations. Requests carry it too, so their lower limit is enough. */
+/**
+ * The methods whose responses contain the history of configurations. Requests carry that history too, so the lower
+ * limit for requests suffices.
+ */
 const WITH_HISTORY = /^\/synod\.v1\.ConfigurationService\/(Get|Exchange)$/;
 
-/** How a caller decodes the answers of a method: with a limit on their parts. A store's answers have none, since their size is the caller's choice. */
+/**
+ * Returns the client's decoder for a method's responses, with a limit on their parts. Responses of etcd's API have no
+ * limit, because the caller chooses their size.
+ */
 export function answerDecoder<Res>(method: {
   readonly path: string;
   readonly responseDeserialize: (bytes: Buffer) => Res;
@@ -115,16 +126,19 @@ export function answerDecoder<Res>(method: {
   return (bytes) => decodeLimited(decode, bytes, WITH_HISTORY.test(path) ? PARTS_MAX.request : PARTS_MAX.bulk);
 }
 
-/** Translates the messages of the generated decoder: usually the cause is a negative slot, not a large one. */
+/**
+ * Rewords the generated decoder's "Value is larger" error. Its usual cause is a negative slot, which the wire shows as
+ * a huge number.
+ */
 function reason(error: unknown): string {
   const message = messageOf(error);
   return message.startsWith('Value is larger') ? 'a number is negative or not below 2^53' : message;
 }
 
-/** A request with the bytes from which it was decoded. One that came as JSON has none. */
+/** A decoded request together with its original bytes. A request that arrived as JSON has none. */
 export type WithBytes<Request> = Request & { bytes?: Uint8Array };
 
-/** The same method, whose requests keep their bytes. */
+/** Returns the method definition, changed so that each decoded request keeps its original bytes. */
 export function keepingBytes<M extends object, Request extends object>(
   method: M & { readonly requestDeserialize: (bytes: Buffer) => Request },
 ): Omit<M, 'requestDeserialize'> & {
@@ -134,7 +148,7 @@ export function keepingBytes<M extends object, Request extends object>(
   return { ...method, keepsBytes: true };
 }
 
-/** In the place of an encoder or a decoder: the message stays bytes. */
+/** The identity function, used as the encoder and decoder of raw methods. */
 export function same(frame: Buffer): Buffer {
   return frame;
 }

@@ -1,6 +1,6 @@
 /**
- * The callers of each method. The guard of every server refuses others by this list, docs/reference/rights.md shows it, and the compiler misses a
- * method that is not in it.
+ * The authorization table: which roles may call each method. Every server's guard enforces it, and
+ * docs/reference/rights.md documents it. A method missing from the table is a compile error.
  */
 import { SynodError } from '../base/errors.ts';
 import { ANONYMOUS } from './codec/header.ts';
@@ -15,19 +15,19 @@ import { TraceServiceService } from './gen/synod/v1/trace_service.ts';
 
 type Methods = Readonly<Record<string, { readonly path: string }>>;
 export type CallerRole = Caller['role'];
-/** The callers of methods, by their paths. */
+/** The roles that may call each method, keyed by its gRPC path. */
 export type Rights = ReadonlyMap<string, readonly CallerRole[]>;
 
-/** Members ask one another most of what people ask. */
+/** Who may call read-only methods. Members are included, because they query one another through the same methods. */
 const READ: readonly CallerRole[] = ['reader', 'client', 'operator', 'acceptor', 'proposer', 'learner'];
-/** Learners propose to the logs of state machines. */
+/** Who may propose. Learners are included, because they propose to the logs of state machines. */
 const WRITE: readonly CallerRole[] = ['client', 'operator', 'learner'];
-/** What changes the cluster itself, or can hurt it. */
+/** Who may call methods that reconfigure or can disrupt the cluster. */
 const OPERATE: readonly CallerRole[] = ['operator'];
-/** An acceptor asks before a change that no person watches. */
+/** Who may test connectivity. Acceptors are included, because they do so before an automatic reconfiguration. */
 const REACH: readonly CallerRole[] = ['operator', 'acceptor'];
 
-/** The callers of each method, by its path. */
+/** The permissions for all of Synod's own services. */
 export const RIGHTS: Rights = new Map([
   ...rights(AcceptorServiceService, {
     prepare: ['proposer'],
@@ -82,7 +82,7 @@ export const RIGHTS: Rights = new Map([
     reach: REACH,
     sessions: ['proposer'],
     compare: ['learner'],
-    // A backup is made of copies, too.
+    // Operators are included, because `synod backup` reads the logs through CatchUp.
     catchUp: ['learner', 'operator'],
   }),
   ...rights(TraceServiceService, { follow: READ, recent: READ }),
@@ -94,7 +94,9 @@ export function isForMembers(path: string): boolean {
   return RIGHTS.get(path)?.includes('operator') === false;
 }
 
-/** Health and reflection say nothing of the cluster. */
+/**
+ * Whether a method needs no permission. That holds for health and reflection, which reveal nothing about the cluster.
+ */
 export function isOpen(path: string): boolean {
   return /^\/grpc\.(health|reflection)\./.test(path);
 }
@@ -106,7 +108,7 @@ export function requireRight(caller: Caller, path: string, rights: Rights): Call
   throw refusal(allowedText(path, rights), caller, roles.includes('operator'));
 }
 
-/** `MoveLeader is for operators`. */
+/** Describes who may call a method, as in `MoveLeader is for operators`. */
 export function allowedText(path: string, rights: Rights): string {
   const roles = rights.get(path) ?? [];
   return `${path.replace(/^.*\//, '')} is for ${roles.map((role) => `${role}s`).join(', ')}`;
@@ -120,12 +122,14 @@ export function isOperator({ caller }: Called): boolean {
   return caller?.role === 'operator';
 }
 
-/** For methods that clients may call, but not with every request. Throws PERMISSION_DENIED. */
+/**
+ * Throws PERMISSION_DENIED unless the caller is an operator. Use it in methods where only some requests need that role.
+ */
 export function requireOperator(call: Called, what: string): void {
   if (!isOperator(call)) throw refusal(`${what} are for operators`, call.caller ?? ANONYMOUS, true);
 }
 
-/** How a caller becomes an operator. */
+/** Advice for an anonymous caller on how to authenticate as an operator. */
 const AS_OPERATOR =
   "For a local cluster, run synodctl as the user who started it, or with SYNOD_SECRET=$(cat DATA/secret). With TLS, give an operator's certificate (--tls-cert, --tls-key)";
 
@@ -134,10 +138,10 @@ function refusal(allowed: string, caller: Caller, isForOperators: boolean): Syno
   return new SynodError('PERMISSION_DENIED', `${allowed}, and the caller is ${caller.name}${advice}`);
 }
 
-/** Whether a method changes the cluster itself: such calls are logged. */
+/** Whether a method is an administrative operation. Calls of such methods are logged. */
 export function isOperation(path: string): boolean {
   const roles = RIGHTS.get(path);
-  // It changes nothing, and comes every few seconds.
+  // ReportBackup needs an operator, but is not worth logging: it changes nothing, and is called every few seconds.
   if (path === LearnerServiceService.reportBackup.path) return false;
   return roles?.includes('operator') === true && !roles.includes('learner');
 }

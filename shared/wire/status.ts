@@ -7,15 +7,18 @@ import type { Code, Outcome } from '../base/errors.ts';
 import { InvariantError } from '../base/assert.ts';
 import { parseReason, reasonToSend } from '../base/reasons.ts';
 
-/** `none` or `unknown`. */
+/** Whether a failed request may have taken effect: `none` or `unknown`. */
 export const OUTCOME_TRAILER = 'synod-outcome';
-/** A `Reason`. */
+/** The machine-readable cause of an error, a `Reason`. */
 export const REASON_TRAILER = 'synod-reason';
-/** The slot in which a command took effect whose result cannot be given. */
+/** The slot in which a command took effect, sent when its result is no longer available. */
 const SLOT_TRAILER = 'synod-slot';
 /** host:port of the proposer to try instead. */
 export const LEADER_TRAILER = 'synod-leader';
-/** The id of a proposer's or learner's cluster: in the headers of its streams, and of answers to calls that have this header too. */
+/**
+ * Metadata with the cluster id of a proposer or learner. It is sent on every stream, and in the response to any call
+ * whose request has this header too.
+ */
 export const CLUSTER_HEADER = 'synod-cluster';
 
 /** The numbers of gRPC's codes. */
@@ -45,7 +48,10 @@ export function codeNumber(code: Code): number {
   return NUMBERS[code];
 }
 
-/** The code of a gRPC number. Those that only stores send, and to etcd's clients alone, become INTERNAL, as do unknown ones. */
+/**
+ * Converts a gRPC status number to a `Code`. Unknown numbers become INTERNAL, as do UNKNOWN and UNAUTHENTICATED, which
+ * only stores send to etcd clients.
+ */
 export function codeOf(number: number): Code {
   const code = CODES.get(number) ?? 'INTERNAL';
   return code === 'UNKNOWN' || code === 'UNAUTHENTICATED' ? 'INTERNAL' : code;
@@ -60,8 +66,8 @@ export interface Status {
 }
 
 /**
- * The status of anything that was thrown. What is no SynodError is a fault of the server: the caller hears that there was one,
- * with outcome unknown, and the server's log hears which.
+ * Converts anything that a handler threw into a gRPC status. An error other than a SynodError is a bug in the server:
+ * the caller gets a generic INTERNAL with outcome unknown, and the details go only to the server's log.
  *
  * @param leader host:port to send in `synod-leader`.
  */
@@ -79,15 +85,20 @@ export function statusOf(error: unknown, leader?: string): Status {
   if (leader !== undefined) trailers[LEADER_TRAILER] = leader;
   return {
     code: NUMBERS[known ? error.code : 'INTERNAL'],
-    // HTTP/2 limits headers, and a status that does not fit is lost with its trailers.
+    // Shorten the message, because HTTP/2 limits the size of headers, and an oversized status would be lost with its
+    // trailers.
     details: shortened(details),
     trailers,
   };
 }
 
-/** The trailers of a status that the server's transport makes. A call that no handler has seen had no effect. */
+/**
+ * Returns the trailers for an error that the transport itself raises. If no handler has seen the call, its outcome is
+ * none.
+ */
 export function transportTrailers(code: number, isHandled: boolean): [name: string, value: string][] {
-  // The transport itself exhausts nothing but its limits on size. A shortage of memory has a status of its own.
+  // From the transport, RESOURCE_EXHAUSTED always means an oversized message. A shortage of memory is reported with a
+  // status of its own.
   const cause = codeOf(code) === 'RESOURCE_EXHAUSTED' ? 'message-too-large' : undefined;
   const reason: [string, string] = [REASON_TRAILER, reasonToSend({ code: codeOf(code), reason: cause })];
   return isHandled ? [reason] : [[OUTCOME_TRAILER, 'none'], reason];
@@ -101,8 +112,9 @@ export interface ReceivedStatus {
 }
 
 /**
- * The error of a status, and the leader to try. A status without our trailer was created on the way (a broken connection, a deadline): it
- * is unknown whether the request arrived, unless the server does not have the method at all.
+ * Converts a received status into a SynodError, with the leader to try instead. A status without the outcome trailer
+ * did not come from a handler (a broken connection, a deadline), so the outcome is unknown, unless the server lacks the
+ * method entirely.
  */
 export function errorOf(status: ReceivedStatus): { error: SynodError; leader: string | undefined } {
   const code = codeOf(status.code);

@@ -1,4 +1,7 @@
-/** Which people may call each method of a store. What they may do to which keys is up to the users of the store. */
+/**
+ * Which caller roles may call each method of a store. Access to individual keys is decided by the store's own users and
+ * roles.
+ */
 import { ElectionService } from './gen-store/etcd/election.ts';
 import { LockService } from './gen-store/etcd/lock.ts';
 import {
@@ -13,7 +16,7 @@ import { ChangesServiceService } from './gen-store/synod/store/v1/changes.ts';
 import { InstallServiceService } from './gen-store/synod/store/v1/install.ts';
 import type { CallerRole } from './rights.ts';
 
-/** What changes nothing. */
+/** The methods that change nothing, which readers may call too. */
 const READING: ReadonlySet<string> = new Set([
   ...[KVService.range, KVService.rangeStream, WatchService.watch].map(({ path }) => path),
   ...[LeaseService.leaseTimeToLive, LeaseService.leaseLeases, ClusterService.memberList].map(({ path }) => path),

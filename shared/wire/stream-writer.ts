@@ -1,30 +1,33 @@
 /**
- * Sends messages in frames, through a queue whose bytes are bounded (R14).
+ * Writes messages to a stream through a queue that is bounded in bytes (R14).
  *
- * Messages of one tick, and those that gather while the stream is full, go out together in one frame: batches form by themselves, without
- * a timer. What does not fit into the queue is not sent, and the owner is told, who then closes the stream or drops what the protocol
- * allows to be lost.
+ * Messages written in one tick, or while the stream is blocked, are sent as one frame, so batching needs no timer. A
+ * message that does not fit into the queue is dropped, and the owner is notified. It can then close the stream, or
+ * carry on if the protocol tolerates the loss.
  */
 import { Fifo } from '../base/fifo.ts';
 import type { Stream } from './calls.ts';
 
-/** The writer takes over `onDrain`. */
+/** The part of a stream that the writer uses. The writer overwrites its `onDrain`. */
 export type FrameSink<Frame> = Pick<Stream<Frame>, 'send' | 'unsentBytes' | 'onDrain' | 'end'>;
 
 export interface StreamWriterOptions<Message, Frame> {
   /** Makes one frame of several messages, in their order. */
   readonly frame: (messages: readonly Message[]) => Frame;
-  /** Bytes of one message, roughly: what it costs to keep. */
+  /** Estimates the memory that a queued message takes, in bytes. */
   readonly bytesOf: (message: Message) => number;
-  /** Bytes that may wait or be unsent. A single message of any size is taken when nothing else waits. */
+  /**
+   * Maximum bytes in the queue and the stream's send buffer together. If the writer is idle, one message of any size is
+   * accepted.
+   */
   readonly queueBytesMax: number;
-  /** Bytes that go into one frame before the next begins. Default 1 MiB; one message of any size fits. */
+  /** Maximum bytes in one frame; default 1 MiB. A larger message gets a frame of its own. */
   readonly frameBytesMax?: number;
-  /** A message did not fit. Called at most once until the queue has drained. */
+  /** Called when a message does not fit, but only once until the queue has drained. */
   readonly onOverflow: (queuedBytes: number) => void;
-  /** Nothing waits any more, and the stream has capacity. */
+  /** Called when the queue is empty and the stream has room for more. */
   readonly onDrained?: () => void;
-  /** Calls back when the work at hand is done. Default: in a microtask. */
+  /** Schedules a flush for after the current work. Default: in a microtask. */
   readonly defer?: (flush: () => void) => void;
 }
 
@@ -35,7 +38,9 @@ export class StreamWriter<Message, Frame> {
   readonly #options: StreamWriterOptions<Message, Frame>;
   #waiting = new Fifo<Message>();
   #waitingBytes = 0;
-  /** What the next frame waits for. */
+  /**
+   * What triggers the next frame: a new message (the writer is idle), the deferred flush, or the stream's `onDrain`.
+   */
   #next: 'message' | 'tick' | 'drain' = 'message';
   #hasOverflowed = false;
   #last: Frame | undefined;
@@ -47,7 +52,7 @@ export class StreamWriter<Message, Frame> {
     stream.onDrain = this.#flush;
   }
 
-  /** Bytes that wait or are unsent. */
+  /** Bytes in the queue and in the stream's send buffer. */
   get queuedBytes(): number {
     return this.#state === 'closed' ? 0 : this.#waitingBytes + this.#stream.unsentBytes;
   }
@@ -72,7 +77,7 @@ export class StreamWriter<Message, Frame> {
     return true;
   }
 
-  /** Sends what waits, and `last` if there is one, then ends the stream. */
+  /** Sends the queued messages, then the frame `last` if given, and ends the stream. */
   end(last?: Frame): void {
     if (this.#state !== 'open') return;
     this.#last = last;
@@ -80,7 +85,7 @@ export class StreamWriter<Message, Frame> {
     this.#flushUnlessFull();
   }
 
-  /** Forgets what waits: the stream is gone. */
+  /** Discards the queued messages. Call it when the stream has closed. */
   close(): void {
     this.#state = 'closed';
     this.#waiting = new Fifo();

@@ -1,8 +1,9 @@
 /**
- * Between proposers and acceptors: converts domain messages to and from frames of AcceptorService.Session, and the unary calls.
+ * Converts the messages between proposers and acceptors to and from their wire form, for AcceptorService.Session and
+ * the unary calls.
  *
- * A frame is encoded once for all receivers. Two concatenated frames are one valid frame, because all fields are repeated messages, so
- * frames that wait for a slow stream are joined without being encoded again.
+ * A frame is encoded once for all receivers. In protobuf, two concatenated frames form one valid frame with the
+ * messages of both, so frames queued for a slow stream are joined without being encoded again.
  */
 import { assertNever } from '../../base/assert.ts';
 import { LIMITS } from '../../base/limits.ts';
@@ -70,14 +71,14 @@ export function encodeSessionHello(header: Header, zone = ''): Buffer {
   return asBuffer(SessionRequest.encode({ hello: writeHeader(header), zone, messages: [] }).finish());
 }
 
-/** One frame with these messages, for any number of acceptors. */
+/** Encodes these messages as one frame, which can be sent to any number of acceptors. */
 export function encodeToAcceptor(messages: readonly ToAcceptor[]): Buffer {
   return joinFrames(messages.map((m) => (m.kind === 'accept' ? encodeAccept(m) : encodeOne(m))));
 }
 
-/** SessionRequest.messages, ToAcceptor.accept. */
+/** The field numbers of `SessionRequest.messages` and `ToAcceptor.accept`. */
 const ACCEPT = [2, 2] as const;
-/** SessionResponse.messages, FromAcceptor.accepted. */
+/** The field numbers of `SessionResponse.messages` and `FromAcceptor.accepted`. */
 const ACCEPTED = [2, 4] as const;
 
 function encodeAccept(m: Accept): Buffer {
@@ -111,7 +112,10 @@ export function decodeSessionRequest(
   return frame;
 }
 
-/** The first frame of the reply to a session: the acceptor, its disk and its list of members. A later list comes without a welcome. */
+/**
+ * Encodes an acceptor's first frame, with its identity and its list of members. With `welcome` undefined, encodes a
+ * later update of the list.
+ */
 export function encodeSessionWelcome(welcome: Welcome | undefined, members?: ClusterMembers): Buffer {
   const frame = { welcome: welcome && writeWelcome(welcome), members: members && writeMembers(members), messages: [] };
   return asBuffer(SessionResponse.encode(frame).finish());
@@ -126,7 +130,7 @@ function encodeAnswer(m: FromAcceptor): Buffer {
   return asBuffer(SessionResponse.encode({ welcome: undefined, messages: [writeFromAcceptor(m)] }).finish());
 }
 
-/** The last frame of a session whose configuration is closed: it names the newest one (R17). */
+/** Encodes the last frame of a session whose configuration was replaced. It carries the newest configuration (R17). */
 export function encodeSessionNotice(newest: Configuration): Buffer {
   const frame = { welcome: undefined, messages: [], configuration: writeConfiguration(newest) };
   return asBuffer(SessionResponse.encode(frame).finish());
@@ -134,10 +138,10 @@ export function encodeSessionNotice(newest: Configuration): Buffer {
 
 /** One frame from an acceptor. */
 export interface SessionFrame extends Pulsed {
-  /** In the first frame of a stream. */
+  /** Set only in the first frame of a stream. */
   readonly welcome: Welcome | undefined;
   readonly messages: FromAcceptor[];
-  /** In the last frame of a stream whose configuration is closed. */
+  /** The newest configuration. Set only in the last frame of a stream whose own configuration was replaced. */
   readonly configuration?: Configuration;
   readonly members?: ClusterMembers;
 }
@@ -262,7 +266,7 @@ function classic(ballot: Ballot, field: string): Ballot {
   return ballot;
 }
 
-/** A fast ballot with an owner. Ballot zero has none. */
+/** Returns the ballot if a log can be opened at it: it must be fast and have an owner, which ballot zero does not. */
 function openable(ballot: Ballot, field: string): Ballot {
   if (!isFast(ballot) || ballot.round === 0)
     refuse(`${field} is ${formatBallot(ballot)}: a log is opened at a fast ballot above ballot zero`);
@@ -282,7 +286,7 @@ export function writeAccept(m: Accept): wire.Accept {
   };
 }
 
-/** The unary call brings an Accept as the generated decoder has read it. */
+/** Validates an Accept that the generated decoder has parsed, as in the unary call. */
 export function readAccept(m: wire.Accept): Accept {
   return acceptOf(runOf(m, 'accept', [m.count, m.values, m.watermark, m.chosenFrom, m.awaitedBy]));
 }
@@ -290,7 +294,7 @@ export function readAccept(m: wire.Accept): Accept {
 function acceptOf({ log, ballot, first, fields }: DecodedRun): Accept {
   const batch = readBatch(first, numberIn(fields[4]) ?? 0, bytesIn(fields[5]) ?? NOTHING, 'accept');
   checkBatchLimits(batch);
-  // R9: at a fast ballot, values compete for each slot.
+  // R9: at a fast ballot, proposers compete for each slot separately, so an Accept may have only one value.
   if (isFast(ballot) && batch.count !== 1)
     refuse(
       `an Accept with ${batch.count} values at the fast ballot ${formatBallot(ballot)}: one value in one slot is taken at fast ballots`,
@@ -412,12 +416,16 @@ export function readPromised(m: wire.Promised): Promised {
   };
 }
 
-/** R10: a promise reports the votes of [from, until), each slot once. A promise with votes outside of that range is refused. */
+/**
+ * R10: validates the votes of a promise. They must be in slot order, must not overlap, and must lie within [from,
+ * until).
+ */
 function readVoteRanges(ranges: readonly wire.VoteRange[], from: number, until: number | undefined): VoteRange[] {
   let next = from;
   return ranges.map((r) => {
     const batch: Batch = readBatch(r.first, r.count, r.values, 'promised.votes');
-    // The votes of one range came in one Accept. Proposers send them again, and all acceptors would refuse a frame with a larger value.
+    // A range cannot exceed the Accept that it came from. The proposer will send these values again, and an oversized
+    // one would make every acceptor refuse the whole frame.
     if (batch.count > LIMITS.batchValuesMax || batch.bytes.length > LIMITS.valueBytesMax + FRAME_BYTES)
       refuse(
         `promised.votes has ${batch.count} values of ${batch.bytes.length} bytes in one range: no Accept holds that much`,
@@ -458,7 +466,7 @@ const REASONS: readonly (RejectReason | undefined)[] = [
   'not-open',
 ];
 
-/** The state of a log, by the numbers of the enum. The network and the journal use the same ones. */
+/** Log states, indexed by their enum value, which is the same on the network and in the journal. */
 export const LOG_STATES: readonly (LogState | undefined)[] = [undefined, 'open', 'closed', 'led'];
 
 function writeRejected(m: Rejected): wire.Rejected {
@@ -495,7 +503,10 @@ function readRejected(m: wire.Rejected): Rejected {
   };
 }
 
-/** A proposer may send this value again, to all acceptors. */
+/**
+ * Copies the value that an acceptor voted for, and checks its size, because the proposer may send it on to all
+ * acceptors.
+ */
 function readVoted(voted: Uint8Array | undefined, field: string): Uint8Array | undefined {
   if (voted === undefined) return undefined;
   if (Batch.of([voted]).bytes.length > LIMITS.valueBytesMax + FRAME_BYTES)

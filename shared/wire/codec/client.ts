@@ -1,4 +1,7 @@
-/** Checks the requests of clients to ProposerService and LearnerService, with every limit (R15: outcome none). */
+/**
+ * Validates clients' requests to ProposerService and LearnerService against all limits. A request refused here has had
+ * no effect (R15).
+ */
 import { SynodError } from '../../base/errors.ts';
 import { LIMITS, RESERVED_CLIENT_PREFIX, RESERVED_LOG_PREFIX } from '../../base/limits.ts';
 import { CLIENT_KEY_BYTES, clientIdOf, needsKey } from '../../machine/client-id.ts';
@@ -11,13 +14,13 @@ import { hexOf, ID_BYTES, logName, notBelow, refuse, whole } from './fields.ts';
 import { readClientHeader } from './header.ts';
 import type { Header } from './header.ts';
 
-/** The protocols that clients can ask for, by the numbers of the enum. */
+/** The protocols that a client can request, indexed by their enum value. */
 export const PROTOCOLS = [undefined, 'basic', 'multi', 'fast'] as const;
 export type Protocol = 'basic' | 'multi' | 'fast';
 
-/** The place of a proposal in a session. */
+/** Identifies a proposal within a client's session. */
 export interface SessionPlace {
-  /** 32 hex digits. */
+  /** The client id, 32 hex digits. */
   readonly client: string;
   readonly session: number;
   /** Starts at 1. */
@@ -30,21 +33,24 @@ export interface ProposeDemand {
   readonly log: string;
   readonly protocol: Protocol;
   readonly payload: Uint8Array;
-  /** The value is for slot 0. Always true for BASIC, never for MULTI. */
+  /** Whether this is a decree, which proposes the value of slot 0. Always true for BASIC, never for MULTI. */
   readonly decree: boolean;
-  /** Undefined: the proposer uses its own session. */
+  /** Undefined if the client has no session, in which case the proposer uses its own. */
   readonly place: SessionPlace | undefined;
-  /** Only for decrees: the client that wants to recognise its value, 32 hex digits. */
+  /** The client id, 32 hex digits. A decree, which has no `place`, uses it to recognise the client's own value. */
   readonly client: string | undefined;
   readonly retry: boolean;
-  /** The tag of the caller's request id, if it gave one. */
+  /** The hash of the caller's request id and payload, if it gave a request id. */
   readonly tag?: Uint8Array;
 }
 
-/** Bytes of a payload: the limit for a value, less its envelope. */
+/** Maximum bytes of a client's payload: the limit for a value, minus room for the entry's other fields. */
 export const PAYLOAD_BYTES_MAX = LIMITS.valueBytesMax - 64 * 1024;
 
-/** The command of a store holds a request of that size, and takes most of the envelope for what it has beside it. */
+/**
+ * Maximum bytes of a store's command. It exceeds `PAYLOAD_BYTES_MAX`, because a command wraps a client request of that
+ * size in further fields.
+ */
 const STORE_COMMAND_BYTES_MAX = LIMITS.valueBytesMax - 16 * 1024;
 
 export function readProposeRequest(m: ProposeRequest): ProposeDemand {
@@ -102,9 +108,9 @@ export function readOpenSessionRequest(m: OpenSessionRequest): {
 export interface StreamHello {
   readonly header: Header;
   readonly log: string;
-  /** Undefined: the proposer generates one. */
+  /** The client id; undefined if the proposer is to generate one. */
   readonly client: string | undefined;
-  /** Undefined: the proposer opens one. */
+  /** The session to continue; undefined if the proposer is to open one. */
   readonly session: number | undefined;
 }
 
@@ -129,7 +135,7 @@ export interface ProposalsDemand {
   readonly acknowledged: number;
   readonly retry: boolean;
   readonly progress: boolean;
-  /** The tag of a request for each payload. */
+  /** For each payload, the hash of its request id and value. */
   readonly tags?: readonly Uint8Array[];
 }
 
@@ -153,7 +159,10 @@ function readTags(bytes: Uint8Array, count: number, log: string): Uint8Array[] {
   return Array.from({ length: count }, (_, at) => bytes.subarray(at * TAG_BYTES, (at + 1) * TAG_BYTES));
 }
 
-/** A log that the caller may propose to: only learners propose to the logs of state machines, because they check each command first. */
+/**
+ * Validates the name of a log that the caller wants to propose to. Only learners may propose to the logs of state
+ * machines, because they validate each command first.
+ */
 function readProposedLog(log: string, { role }: Header): string {
   if (role !== 'learner') return readClientLog(log);
   if (!logName(log).startsWith(MACHINE_LOG_PREFIX))
@@ -161,7 +170,10 @@ function readProposedLog(log: string, { role }: Header): string {
   return log;
 }
 
-/** The id for what a client sent: a key, or an id that belongs neither to a key nor to a proposer. */
+/**
+ * Returns the client id, in hex, for a 32-byte key or a plain 16-byte id. A plain id is refused if it is reserved for
+ * proposers or was derived from a key.
+ */
 function clientId(bytes: Uint8Array, field: string): string {
   if (bytes.length === CLIENT_KEY_BYTES) return clientIdOf(bytes);
   if (bytes.length !== ID_BYTES) refuse(`${field} has ${bytes.length} bytes: 32 are needed for a key, or 16 for an id`);
@@ -174,7 +186,7 @@ function clientId(bytes: Uint8Array, field: string): string {
   return id;
 }
 
-/** A log that clients may use: not an internal one. */
+/** Validates a log name from a client, and refuses the names of Synod's internal logs. */
 export function readClientLog(log: string): string {
   if (logName(log).startsWith(RESERVED_LOG_PREFIX))
     refuse(
@@ -183,18 +195,18 @@ export function readClientLog(log: string): string {
   return log;
 }
 
-/** A log whose leader an operator may move: that of a client, or of a store. */
+/** Validates the name of a log whose leader an operator wants to move. It must be a client's log or a store's. */
 export function readMovableLog(log: string): string {
   return isStoreLog(log) ? logName(log) : readClientLog(log);
 }
 
-/** A range of slots; `to` undefined means the end of the log. */
+/** Validates a range of slots. An undefined `to` means the end of the log. */
 export function readRange(from: number, to: number | undefined): { from: number; to: number | undefined } {
   whole(from, 'from');
   return { from, to: to === undefined ? undefined : notBelow(whole(to, 'to'), from, 'to', 'from') };
 }
 
-/** A client's value: at least one byte, at most `PAYLOAD_BYTES_MAX`. */
+/** Validates a client's value, which must have 1 to `PAYLOAD_BYTES_MAX` bytes. */
 export function readPayload(payload: Uint8Array): Uint8Array {
   if (payload.length === 0) refuse('the value is empty: at least one byte is needed');
   if (payload.length > PAYLOAD_BYTES_MAX)

@@ -1,4 +1,4 @@
-/** Configurations (R17) in messages and on an acceptor's disk. */
+/** Encodes, decodes and validates configurations (R17), for messages and for an acceptor's disk. */
 import { BALLOT_ZERO } from '../../paxos/ballot.ts';
 import { checkMembers, HISTORY_MAX, idOf, quorumOf } from '../../membership/configuration.ts';
 import type { Configuration, ConfigurationMember } from '../../membership/configuration.ts';
@@ -43,7 +43,7 @@ export function writeMember({ acceptor, disk, address, isPinned: pinned }: Confi
   return { acceptor, disk: bytesOf(disk, ID_BYTES, 'configuration.members.disk'), address, pinned };
 }
 
-/** Throws INVALID_ARGUMENT. */
+/** Validates one member of a configuration. Throws INVALID_ARGUMENT. */
 export function readMember(wire: WireMember | undefined, field: string): ConfigurationMember {
   const { acceptor, disk, address, pinned } = need(wire, field);
   return {
@@ -54,10 +54,16 @@ export function readMember(wire: WireMember | undefined, field: string): Configu
   };
 }
 
-/** Characters of a quorum system. The longest that seven acceptors can have is shorter; a very long one takes seconds to read. */
+/**
+ * Maximum length of a quorum system's text. It exceeds anything that seven acceptors need, and keeps out very long
+ * ones, which take seconds to parse.
+ */
 export const QUORUM_MAX = 4_096;
 
-/** Throws INVALID_ARGUMENT unless a cluster can work in it, and its id is the right one. */
+/**
+ * Validates a configuration. Throws INVALID_ARGUMENT unless its members and quorum system are usable and its id matches
+ * its contents.
+ */
 export function readConfiguration(wire: WireConfiguration | undefined, field = 'configuration'): Configuration {
   const c = need(wire, field);
   const number = whole(c.number, `${field}.number`);
@@ -79,7 +85,10 @@ export function readConfiguration(wire: WireConfiguration | undefined, field = '
   return read;
 }
 
-/** Throws INVALID_ARGUMENT unless the numbers ascend, and the newest comes with the one before, from which its members inherit. */
+/**
+ * Validates a list of configurations. Throws INVALID_ARGUMENT unless their numbers ascend and the newest is preceded by
+ * its direct predecessor, from which its members copy the logs. Older entries may have gaps.
+ */
 export function readHistory(wire: readonly WireConfiguration[]): Configuration[] {
   if (wire.length > HISTORY_MAX)
     refuse(`history has ${wire.length} configurations: the limit is ${String(HISTORY_MAX)}`);
@@ -103,7 +112,8 @@ function decodeWire(bytes: Uint8Array): WireConfiguration {
 }
 
 function encodeMembers(members: ClusterMembers): Uint8Array {
-  // A restored cluster has placements before it has chosen a list.
+  // An empty provisional list is stored as no bytes. List 0 is not always empty: a restored cluster has placements
+  // before it has chosen a list.
   return members.number === 0 && members.placements.length === 0
     ? NOTHING
     : MemberList.encode(writeMembers(members)).finish();
@@ -115,7 +125,7 @@ function decodeMembers(bytes: Uint8Array): ClusterMembers {
     : readMembers(parse('synod.v1.MemberList', (b) => MemberList.decode(b), bytes));
 }
 
-/** The bytes of a journal.v1.ConfigurationRecord. */
+/** Encodes the state as a journal.v1.ConfigurationRecord. */
 export function encodeConfigurationState({ history, journals, members, register }: ConfigurationState): Uint8Array {
   const { promised, vote } = register;
   return ConfigurationRecord.encode({
@@ -129,7 +139,7 @@ export function encodeConfigurationState({ history, journals, members, register 
   }).finish();
 }
 
-/** Throws INVALID_ARGUMENT if the bytes are not such a record. */
+/** Decodes a journal.v1.ConfigurationRecord. Throws INVALID_ARGUMENT if it is malformed. */
 export function decodeConfigurationState(bytes: Uint8Array): ConfigurationState {
   const record = parse('journal.v1.ConfigurationRecord', (b) => ConfigurationRecord.decode(b), bytes);
   const { promised, voted, successor, nextMembers } = record;

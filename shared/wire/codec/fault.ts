@@ -1,4 +1,4 @@
-/** Injected faults: which ones a role accepts, and their form on the wire. */
+/** Injected network faults: their types, validation, wire form and description. */
 import { SynodError } from '../../base/errors.ts';
 import type { Fault as WireFault, FaultPeer as WireFaultPeer } from '../gen/synod/v1/fault.ts';
 import { need, readEnum, refuse, whole } from './fields.ts';
@@ -26,7 +26,7 @@ export interface FaultPeer {
 export interface Fault {
   readonly id: string;
   readonly action: FaultAction;
-  /** At least one. */
+  /** The members whose messages are affected; at least one entry. */
   readonly peers: readonly FaultPeer[];
   readonly direction: FaultDirection;
   /** Duration in milliseconds; 0 means until it is healed. */
@@ -34,7 +34,7 @@ export interface Fault {
 }
 
 export const FAULT_LIMITS = {
-  /** Limit for faults in force at one role. */
+  /** Maximum number of active faults at one role. */
   faultsMax: 1_000,
   peersMax: 1_000,
   /** Limit for a delay and its jitter, in milliseconds. */
@@ -48,7 +48,10 @@ const DIRECTIONS = [undefined, 'in', 'out', 'both'] as const;
 const ID = /^[A-Za-z0-9._-]{1,64}$/;
 const MILLION = 1_000_000;
 
-/** Reads a fault. An empty id is replaced by the result of `draw`. Throws INVALID_ARGUMENT with the field and its limit. */
+/**
+ * Validates a fault, and calls `draw` to generate an id if it has none. Throws INVALID_ARGUMENT that names the field
+ * and its limit.
+ */
 export function readFault(wire: WireFault | undefined, draw: () => string): Fault {
   const fault = need(wire, 'fault');
   const id = fault.id === '' ? draw() : fault.id;
@@ -112,7 +115,7 @@ export function writeFault({ id, action, peers, direction, forMs }: Fault): Wire
   };
 }
 
-/** `acceptor 1, proposers 1 and 2, clients`, or `all roles`. */
+/** Formats the peers of a fault, as in `acceptor 1, proposers 1 and 2, clients` or `all roles`. */
 export function peersText(peers: readonly FaultPeer[]): string {
   const roles = [...new Set(peers.map(({ role }) => role))];
   const texts = roles.map((role) => {
@@ -139,7 +142,7 @@ export function actionText(action: FaultAction): string {
 
 const DIRECTION_TEXT: Readonly<Record<FaultDirection, string>> = { in: 'from', out: 'to', both: 'from and to' };
 
-/** One line for a person: `k3: cut from and to proposer 1, until it is healed`. */
+/** Formats a fault as one line, such as `k3: cut from and to proposer 1, until it is healed`. */
 export function faultText({ id, action, peers, direction, forMs }: Fault): string {
   const until = forMs === 0 ? 'until it is healed' : `for ${Math.ceil(forMs / 100) / 10} s more`;
   return `${id}: ${actionText(action)} ${DIRECTION_TEXT[direction]} ${peersText(peers)}, ${until}`;

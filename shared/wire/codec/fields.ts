@@ -21,12 +21,12 @@ export interface WireBallot {
   kind: 0 | 1 | 2;
 }
 
-/** Refuses a message. */
+/** Throws INVALID_ARGUMENT with outcome none. */
 export function refuse(message: string, cause?: unknown): never {
   throw new SynodError('INVALID_ARGUMENT', message, 'none', cause);
 }
 
-/** Decodes bytes with a generated decoder. Its errors become refusals that name the message. */
+/** Decodes bytes with a generated decoder. Any error becomes an INVALID_ARGUMENT that names the message type. */
 export function parse<B extends Uint8Array, T>(
   name: string,
   decode: (bytes: B) => T,
@@ -44,35 +44,41 @@ export function parse<B extends Uint8Array, T>(
   }
 }
 
-/** A required part. */
+/** Returns a required field, or throws if it is missing. */
 export function need<T>(value: T | undefined, field: string): T {
   return value ?? refuse(`${field} is missing`);
 }
 
-/** A whole number from 0 to 2^53 − 1: a slot, a watermark, a count. The generated decoder refuses greater numbers. */
+/**
+ * Checks that a slot, watermark or count is an integer from 0 to 2^53 − 1. The generated decoder already refuses larger
+ * numbers.
+ */
 export function whole(value: number, field: string): number {
   if (!Number.isSafeInteger(value) || value < 0)
     refuse(`${field} is ${value}: a whole number from 0 to 2^53 − 1 is needed`);
   return value;
 }
 
-/** The end of a range, which must not be before its beginning. */
+/** Checks that the end of a range is not below its beginning, and returns the end. */
 export function notBelow(end: number, begin: number, field: string, beginField: string): number {
   if (end < begin) refuse(`${field} is ${end}, below ${beginField}, which is ${begin}`);
   return end;
 }
 
-/** Consecutive slots, at least one, all below 2^53. */
+/** Checks that a range has at least one slot and ends below 2^53, and returns `count`. */
 export function slotCount(first: number, count: number, field: string): number {
   if (count < 1) refuse(`${field} is ${count}: at least one slot is needed`);
   whole(first + count, `the end of ${field}`);
   return count;
 }
 
-/** Mostly the next name too. Maps find the same string again without hashing it. */
+/**
+ * The last valid log name, which is usually the next one too. Returning the same string object skips validation, and
+ * lets Maps reuse its cached hash.
+ */
 let lastName: string | undefined;
 
-/** A log's name: 1 to 256 bytes of valid UTF-8. */
+/** Checks that a log's name is 1 to 256 bytes of valid UTF-8. */
 export function logName(name: string): string {
   if (name === lastName) return lastName;
   if (isLogName(name)) return (lastName = name);
@@ -89,13 +95,13 @@ export function isLogName(name: string): boolean {
   return name !== '' && utf8Size(name) <= LIMITS.logNameBytesMax && isSoundText(name);
 }
 
-/** The number of an acceptor, proposer or learner, from 1. */
+/** Checks the id of an acceptor, proposer or learner, which counts from 1. */
 export function member(id: number, field: string): number {
   if (!Number.isInteger(id) || id < 1 || id > 0xffffffff) refuse(`${field} is ${id}: ids are whole numbers from 1 on`);
   return id;
 }
 
-/** Bytes of a fixed length as lower-case hex digits. */
+/** Checks that the field has exactly `length` bytes, and returns them as lower-case hex. */
 export function hexOf(bytes: Uint8Array, length: number, field: string): string {
   if (bytes.length !== length) refuse(`${field} has ${bytes.length} bytes: ${length} are needed`);
   return Buffer.from(bytes.buffer, bytes.byteOffset, length).toString('hex');
@@ -114,12 +120,12 @@ export const INCARNATION_BYTES = 8;
 /** Length of a disk id and of a client id. */
 export const ID_BYTES = 16;
 
-/** Nearly every message has the ballot of the one before. */
+/** Cache of the last ballot read. Nearly every message has the same ballot as the previous one. */
 let lastRead: { readonly incarnation: Uint8Array; readonly ballot: Ballot } | undefined;
 
 /**
- * Reads a ballot. Ballot zero is the only one with round 0. Acceptors decide whether a round is too high for its log: a refusal here
- * would end a stream that carries all logs.
+ * Validates a ballot. Round 0 is allowed only for ballot zero. A round that is too high is left for the acceptor to
+ * reject in its own log, because an error here would end a stream that all logs share.
  */
 export function readBallot(wire: WireBallot | undefined, field: string): Ballot {
   const { round, proposer, incarnation, kind } = need(wire, field);
@@ -146,7 +152,10 @@ export function readBallot(wire: WireBallot | undefined, field: string): Ballot 
   return ballot;
 }
 
-/** Reads the ballot of a vote in a promise or a journal: only there may it be the mark of an inherited value (R17). */
+/**
+ * Validates the ballot of a vote in a promise or a journal. Only there is `INHERITED` allowed, which marks a value
+ * copied from the previous configuration (R17).
+ */
 export function readVoteBallot(wire: WireBallot | undefined, field: string): Ballot {
   const isMark = wire?.round === 0 && wire.kind === 2 && readBallot({ ...wire, kind: 1 }, field) === BALLOT_ZERO;
   return isMark ? INHERITED : readBallot(wire, field);
@@ -162,8 +171,8 @@ export function writeBallot(ballot: Ballot): WireBallot {
 }
 
 /**
- * R9: several values compete at a fast ballot, so a vote there is for one slot and identifies its value. Votes at classic ballots never
- * do.
+ * R9: validates the hash that identifies a vote's value. At a fast ballot several values compete, so a vote must be for
+ * one slot and must have the hash. At a classic ballot it must not.
  */
 export function readIdentity(
   ballot: Ballot,
@@ -189,13 +198,13 @@ export function writeIdentity(identity: string | undefined): Uint8Array | undefi
   return identity === undefined ? undefined : bytesOf(identity, ID_BYTES, 'identity');
 }
 
-/** Reads framed values, one per slot from `first` on. */
+/** Validates an encoded Values message with `count` values, for the slots from `first` on. */
 export function readBatch(first: number, count: number, values: Uint8Array, field: string): Batch {
   slotCount(whole(first, `${field}.first`), count, `${field}.count`);
   return Batch.from(values, count);
 }
 
-/** The limits of one Accept: 1,000 values or 1 MiB, but always enough for one value of any legal size. */
+/** Enforces the limits of one Accept: 1,000 values and 1 MiB, except that a single value may have any legal size. */
 export function checkBatchLimits(batch: Batch): void {
   if (batch.count > LIMITS.batchValuesMax)
     refuse(`an Accept with ${batch.count} values: the limit is ${String(LIMITS.batchValuesMax)}`);
@@ -217,14 +226,17 @@ export function readOrNone(value: number | undefined, field: string): number {
   return value === undefined ? -1 : whole(value, field);
 }
 
-/** A position in a journal, −1 for none. Learners store the number after it, which must be exact, too. */
+/**
+ * Validates a journal position, and returns −1 if it is absent. Learners store the position plus one, so that must be a
+ * safe integer too.
+ */
 export function readPosition(value: number | undefined, field: string): number {
   const position = readOrNone(value, field);
   if (position === Number.MAX_SAFE_INTEGER) refuse(`${field} is ${position}: a position is below 2^53 − 1`);
   return position;
 }
 
-/** Looks up the number of an enum. Refuses 0 and unknown numbers. */
+/** Returns the table entry for an enum value. Throws for 0 (unspecified) and for unknown values. */
 export function readEnum<T>(table: readonly (T | undefined)[], value: number, field: string): T {
   return table[value] ?? refuse(`${field} is ${value}, which is not known here`);
 }
@@ -232,7 +244,7 @@ export function readEnum<T>(table: readonly (T | undefined)[], value: number, fi
 /** The value of an empty bytes field. */
 export const NOTHING = new Uint8Array(0);
 
-/** A frame in the form that gRPC expects: the same memory, as a Buffer. */
+/** Wraps the bytes in a Buffer, which gRPC expects, without copying them. */
 export function asBuffer(bytes: Uint8Array): Buffer {
   return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
 }
@@ -241,10 +253,13 @@ function utf8Size(text: string): number {
   return Buffer.byteLength(text, 'utf8');
 }
 
-/** Characters of an address, and of each text for people. */
+/** Maximum length of an address, and of each human-readable text field. */
 export const TEXT_MAX = 300;
 
-/** Throws INVALID_ARGUMENT unless it is a name, an IPv4 address or an IPv6 address in brackets, and a port. */
+/**
+ * Throws INVALID_ARGUMENT unless the address is HOST:PORT, where HOST is a name, an IPv4 address, or an IPv6 address in
+ * brackets.
+ */
 export function readAddress(address: string, field: string): string {
   const port = Number(/^(?:[\w.-]+|\[[\da-f:.]+\]):(\d{1,5})$/i.exec(readText(address, field))?.[1]);
   return port >= 1 && port <= 65_535 ? address : refuse(`${field} is ${JSON.stringify(address)}: HOST:PORT is needed`);
@@ -252,6 +267,6 @@ export function readAddress(address: string, field: string): string {
 
 export function readText(text: string, field: string, max = TEXT_MAX): string {
   if (text.length > max) refuse(`${field} has ${text.length} characters: the limit is ${max}`);
-  // It is shown in terminals.
+  // Refuse control characters, because the text is printed in terminals.
   return /\p{Cc}/u.test(text) ? refuse(`${field} has a control character`) : text;
 }

@@ -1,7 +1,7 @@
 /**
- * Encodes and decodes the messages about a run of slots: Accept, Accepted, Votes and the journal's VoteRecord. They are nearly all
- * traffic between members, so this is done by hand. The generated encoder would copy a batch at every level of nesting, and the
- * generated decoder would pass each number through a BigInt and a string.
+ * A hand-written protobuf codec for the messages about a "run" of consecutive slots: Accept, Accepted, Votes and the
+ * journal's VoteRecord. They make up nearly all traffic between members. The generated encoder would copy a batch at
+ * every level of nesting, and the generated decoder would convert each number through a BigInt and a string.
  */
 import { copyOf } from '../../base/bytes.ts';
 import { ByteReader, putVarint, skipField, varintSize } from '../../machine/bytes.ts';
@@ -11,17 +11,17 @@ import { Ballot as BallotMessage } from '../gen/synod/v1/common.ts';
 import type { WireBallot } from './fields.ts';
 import { asBuffer, logName, NOTHING, parse, readBallot, refuse, writeBallot } from './fields.ts';
 
-/** The fields 1 to 3 of all those messages. */
+/** Fields 1 to 3, which all run messages have in common. */
 export interface Run {
   readonly log: string;
   readonly ballot: Ballot;
   readonly first: number;
 }
 
-/** A varint, bytes, or absent. */
+/** The value of a protobuf field: a varint, bytes, or absent. */
 export type Field = number | Uint8Array | undefined;
 
-/** A field that is not `optional` is left out while it has its default. */
+/** Maps 0 to undefined, because protobuf omits a non-optional field that has its default value. */
 export function unlessZero(n: number): number | undefined {
   return n === 0 ? undefined : n;
 }
@@ -32,8 +32,8 @@ export function lengthTag(field: number): number {
 }
 
 /**
- * One such message. `outer`: the numbers of the fields that it lies in, from the outside in. `rest`: its own fields from
- * number 4 on. `before`: encoded fields to put in front of everything.
+ * Encodes a run message, nested inside other messages. `outer` has the field numbers that enclose it, outermost first.
+ * `rest` has its own fields from number 4 on. `before` is already encoded, and is put at the start of the buffer.
  */
 export function encodeRun(
   outer: readonly number[],
@@ -63,28 +63,31 @@ export function encodeRun(
   return frame;
 }
 
-/** One field by itself. */
+/** Encodes a single top-level field. */
 export function encodeField(number: number, field: Field): Buffer {
   const frame = Buffer.allocUnsafe(sizeOf(field));
   put(frame, 0, number, field);
   return frame;
 }
 
-/** Joins frames of the same kind into one. Their fields are repeated or occur once, so concatenated bytes are one valid message. */
+/**
+ * Joins encoded messages of one type. Concatenation gives a valid protobuf message, because each of their fields is
+ * repeated or occurs only once.
+ */
 export function joinFrames(frames: readonly Buffer[]): Buffer {
   const only = frames[0];
   return only !== undefined && frames.length === 1 ? only : Buffer.concat(frames);
 }
 
-/** One such message as it has come. `fields` has its other fields by their numbers. */
+/** A decoded run message. `fields` has its remaining fields, indexed by field number. */
 export interface DecodedRun extends Run {
   readonly fields: readonly Field[];
 }
 
-/** A frame while it is being read. */
+/** Makes the fields of a frame writable while it is being decoded. */
 export type Mutable<Frame> = { -readonly [Name in keyof Frame]: Frame[Name] };
 
-/** A field of another type than expected counts as absent, as in every protobuf reader. */
+/** Returns the field if it is a varint. A field of the wrong wire type counts as absent, as in any protobuf decoder. */
 export function numberIn(field: Field): number | undefined {
   return typeof field === 'number' ? field : undefined;
 }
@@ -93,7 +96,7 @@ export function bytesIn(field: Field): Uint8Array | undefined {
   return typeof field === 'number' ? undefined : field;
 }
 
-/** The same for a message that the generated decoder has read. `rest` is as for `encodeRun`. */
+/** Converts a run message from the generated decoder into a `DecodedRun`. `rest` has its fields from number 4 on. */
 export function runOf(
   { log, ballot, first }: { log: string; ballot: WireBallot | undefined; first: number },
   name: string,
@@ -102,15 +105,21 @@ export function runOf(
   return { log: logName(log), ballot: readBallot(ballot, `${name}.ballot`), first, fields: [0, 0, 0, first, ...rest] };
 }
 
-/** Takes the fields of a frame, in their order. */
+/** Receives the top-level fields of a frame, in order. */
 export interface FrameVisitor {
   onRun(run: DecodedRun): void;
   onNumber(field: number, value: number): void;
-  /** Gets all other fields, as a frame for the generated decoder. */
+  /**
+   * Receives each stretch of fields that are neither run messages nor varints, still encoded, for the generated
+   * decoder.
+   */
   onOthers(frame: Uint8Array): void;
 }
 
-/** Reads a frame whose run messages lie in the fields `outer`, as for `encodeRun`. Throws INVALID_ARGUMENT. */
+/**
+ * Decodes a frame and passes its fields to the visitor. `outer` has the two field numbers that enclose a run message.
+ * Throws INVALID_ARGUMENT.
+ */
 export function visitFrame(frame: Uint8Array, outer: readonly [number, number], visitor: FrameVisitor): void {
   const from = new ByteReader(frame, 'a frame');
   let othersAt = 0;
@@ -129,10 +138,13 @@ export function visitFrame(frame: Uint8Array, outer: readonly [number, number], 
   if (othersAt < frame.length) visitor.onOthers(frame.subarray(othersAt));
 }
 
-/** The fields of these messages have lower numbers than this. */
+/** All field numbers of run messages are below this. */
 const FIELDS_MAX = 12;
 
-/** Reads the message at [begin, end), unless its `oneof` holds another field than this one. */
+/**
+ * Decodes the run message inside the wrapper at [begin, end). Returns undefined if the wrapper's `oneof` holds
+ * something other than `field`.
+ */
 function runIn(frame: Uint8Array, begin: number, end: number, field: number): DecodedRun | undefined {
   if (begin === end || frame[begin] !== lengthTag(field)) return undefined;
   const from = new ByteReader(frame, 'a frame', begin + 1);
@@ -157,7 +169,7 @@ function runIn(frame: Uint8Array, begin: number, end: number, field: number): De
   };
 }
 
-/** Decodes a field that mostly has the same bytes as in the message before. */
+/** Decodes a field and caches the last result, because consecutive messages usually have the same bytes there. */
 class RepeatedField<T> {
   readonly #decode: (bytes: Uint8Array) => T;
   #last: { readonly bytes: Uint8Array; readonly value: T } | undefined;
@@ -189,7 +201,10 @@ const BALLOTS = new RepeatedField((bytes) =>
 
 let last: { readonly log: string; readonly ballot: Ballot; readonly head: Uint8Array } | undefined;
 
-/** Log and ballot are mostly those of the message before. A Resign consists of just these two fields. */
+/**
+ * Encodes fields 1 and 2 (log and ballot), and caches the result, because they rarely change between messages. It
+ * borrows the encoder of Resign, which has exactly those two fields.
+ */
 function headOf({ log, ballot }: Run): Uint8Array {
   if (last?.log !== log || !sameBallot(last.ballot, ballot))
     last = { log, ballot, head: Resign.encode({ log, ballot: writeBallot(ballot) }).finish() };

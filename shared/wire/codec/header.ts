@@ -6,38 +6,44 @@ import { bytesOf, hexOf, INCARNATION_BYTES, member, need, readEnum } from './fie
 
 export type Role = 'proposer' | 'acceptor' | 'learner' | 'client';
 
-/** Whoever is no member: it operates the cluster, uses it, or only looks at it. */
+/** The roles of callers that are not members of the cluster. */
 export type Person = 'operator' | 'client' | 'reader' | 'tenant';
 
-/** Who calls, by its credential. */
+/** A caller, as identified by its credential. */
 export interface Caller {
   readonly role: Exclude<Role, 'client'> | Person;
-  /** Of a member, unless the certificate is for all members of a role. */
+  /** The member's id. Undefined for other callers, and for a certificate shared by all members of a role. */
   readonly id: number | undefined;
-  /** For people: `operator ann`. */
+  /** A human-readable name, such as `operator ann`. */
   readonly name: string;
 }
 
-/** Whoever shows no credential. */
+/** The caller of a request without a credential. */
 export const ANONYMOUS: Caller = { role: 'client', id: undefined, name: 'a client without a credential' };
-/** Without TLS, the cluster's secret makes an operator, which also passes for any member. */
+/**
+ * The caller that presents the cluster's secret, which is used without TLS. It counts as an operator, and may also act
+ * as any member.
+ */
 export const SECRET_HOLDER: Caller = { role: 'operator', id: undefined, name: "a holder of the cluster's secret" };
 
 export interface Header {
-  /** Empty if a client does not name it. */
+  /** The cluster's id. A client may leave it empty. */
   readonly cluster: string;
-  /** 16 hex digits; empty if a client does not name it. */
+  /** The configuration's id, 16 hex digits. A client may leave it empty. */
   readonly configuration: string;
-  /** The number of that configuration; undefined stands for the first. */
+  /** The configuration's number; undefined means the first. */
   readonly configurationNumber?: number;
   readonly role: Role;
-  /** Starts at 1; 0 for a client. */
+  /** The sender's id within its role, counted from 1; 0 for a client. */
   readonly id: number;
-  /** 16 hex digits that are new at each start of a proposer or a learner. Undefined for all others, and for a learner that names none. */
+  /**
+   * 16 hex digits that are new for each start of a proposer or learner. Undefined for other roles, and for a learner
+   * that sends none.
+   */
   readonly incarnation: string | undefined;
 }
 
-/** By their numbers on the wire. */
+/** Roles, indexed by their enum value. */
 export const ROLES: readonly (Role | undefined)[] = [undefined, 'proposer', 'acceptor', 'learner', 'client'];
 
 /** For calls that every member and every client may make. */
@@ -48,7 +54,8 @@ export function writeRole(role: Role | undefined): WireHeader['role'] {
 }
 
 /**
- * The header for promises, votes and reads in a configuration (R17). Undefined: the first one, whose id the header has already.
+ * Returns the header with the id and number of a configuration, for messages that are valid only in that one (R17).
+ * Undefined means the first configuration, whose id `header` already has.
  */
 export function headerIn(
   header: Header,
@@ -72,7 +79,10 @@ export function writeHeader(header: Header): WireHeader {
   };
 }
 
-/** Reads the header of a role. Throws FAILED_PRECONDITION for a member with another protocol number. */
+/**
+ * Validates a header that must be present and name a role. Throws FAILED_PRECONDITION for a member with a different
+ * protocol version.
+ */
 export function readHeader(wire: WireHeader | undefined): Header {
   const { cluster, configuration, role, id, incarnation, protocol } = need(wire, 'header');
   const name = readEnum(ROLES, role, 'header.role');
@@ -103,13 +113,13 @@ export interface Expected {
   readonly cluster: string;
   readonly configuration: string;
   /**
-   * The acceptors have been changed, so the settings no longer decide who they are, and any configuration may be named. Never for
-   * promises, votes and reads, which belong to one configuration (R17).
+   * If true, a header may name any configuration. Use it once a reconfiguration may have made the settings outdated,
+   * but never for promises, votes and reads, which are valid in only one configuration (R17).
    */
   readonly hasChanged?: boolean;
 }
 
-/** The header of a client that sent none, or named no role: clients may do so. */
+/** Like `readHeader`, but a missing header or role is allowed, and means that the caller is a client. */
 export function readClientHeader(wire: WireHeader | undefined): Header {
   if (wire === undefined || wire.role === 0)
     return {
@@ -126,8 +136,9 @@ const FIRST_CLUSTER =
   '. Without that setting, a client stays with the first cluster that answered: if that was restored or made anew, connect again';
 
 /**
- * Refuses another cluster, another configuration (R7), roles that may not call this method, and a member that its credential does not
- * name. Roles must name cluster and configuration; a client's are checked only if they are given.
+ * Throws if the header names a different cluster or configuration (R7), a role that is not in `roles`, or a member that
+ * does not match the caller's credential. Members must name cluster and configuration; a client's are checked only if
+ * it gives them.
  */
 export function checkHeader(
   header: Header,
@@ -155,7 +166,7 @@ export function checkHeader(
 
 function checkCaller({ role, id }: Header, caller: Caller): void {
   const isMember = caller === SECRET_HOLDER || (caller.role === role && (caller.id ?? id) === id);
-  // Members may also ask what everybody may ask, and name nothing then.
+  // Any caller may send a client's header. Members do so for the calls that are open to clients.
   if (isMember || role === 'client') return;
   throw new SynodError(
     'PERMISSION_DENIED',

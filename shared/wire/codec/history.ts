@@ -1,4 +1,4 @@
-/** Checks History requests, and maps how proposals ended to numbers. */
+/** Validates History requests, and maps the endings of proposals to their enum values. */
 import { SynodError } from '../../base/errors.ts';
 import type { HistoryRequest } from '../gen/synod/v1/proposer_service.ts';
 import { hexOf, ID_BYTES, logName, refuse, whole } from './fields.ts';
@@ -8,7 +8,10 @@ import type { Header } from './header.ts';
 export const HISTORY_LIMIT_MAX = 1_000;
 const LIMIT = 100;
 
-/** How proposals ended, by the numbers of the enum. `known`: an earlier attempt had been chosen already. */
+/**
+ * The ways in which a proposal can end, indexed by enum value. `known` means that an earlier attempt was already
+ * chosen.
+ */
 export const PROPOSAL_ENDS = [undefined, 'chosen', 'known', 'refused', 'timeout'] as const;
 export type ProposalEnd = 'chosen' | 'known' | 'refused' | 'timeout';
 

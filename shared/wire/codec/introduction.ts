@@ -1,4 +1,7 @@
-/** Disks and starts of acceptors (R5): introductions, records about other acceptors, and their form on disk. */
+/**
+ * Encodes and decodes what detects a wrong or rolled-back acceptor disk (R5): welcomes, introductions, rosters, and the
+ * roster file.
+ */
 import { assertNever } from '../../base/assert.ts';
 import type {
   Disks,
@@ -20,7 +23,7 @@ import { bytesOf, hexOf, ID_BYTES, member, need, parse, readPosition, refuse, wh
 export interface Welcome extends Remembered {
   readonly acceptor: number;
   readonly disk: string;
-  /** Undefined while the roster is not complete. */
+  /** The disk id of each acceptor; undefined until the roster is complete. */
   readonly roster?: Disks | undefined;
 }
 
@@ -30,7 +33,8 @@ export function writeWelcome(w: Welcome): wire.Welcome {
 }
 
 export function readWelcome(w: wire.Welcome): Welcome {
-  // An acceptor of 0.3.0 does not check the number in a hello, so it welcomes members of every later build.
+  // Check the protocol version on this side too. An acceptor of release 0.3.0 ignores the version in a hello, and would
+  // accept members of any later build.
   checkProtocol('acceptor', w.acceptor, w.protocol);
   return {
     acceptor: member(w.acceptor, 'welcome.acceptor'),
@@ -93,7 +97,7 @@ export function readIntroduceResponse(answer: IntroduceResponse): IntroductionAn
   };
 }
 
-/** The data that an acceptor's disk keeps for R5, as the bytes of a journal.v1.RosterRecord. */
+/** Encodes the contents of an acceptor's roster file (R5) as a journal.v1.RosterRecord. */
 export function encodeRosterState(state: RosterState): Buffer {
   const remembered = [...state.remembered]
     .sort(([a], [b]) => a - b)
@@ -104,7 +108,7 @@ export function encodeRosterState(state: RosterState): Buffer {
   return Buffer.from(RosterRecord.encode(record).finish());
 }
 
-/** Throws INVALID_ARGUMENT if the bytes are not such a record. */
+/** Decodes a journal.v1.RosterRecord. Throws INVALID_ARGUMENT if it is malformed. */
 export function decodeRosterState(bytes: Uint8Array): RosterState {
   const record = parse('journal.v1.RosterRecord', (b) => RosterRecord.decode(b), bytes);
   const remembered = new Map<number, Remembered>();
@@ -148,7 +152,7 @@ function readRoster(state: number, members: readonly wire.RosterMember[], field:
   return { kind: state === 2 ? 'pending' : 'complete', disks };
 }
 
-/** Undefined for an empty list. */
+/** Validates a roster's members, and returns their disk ids by acceptor. Returns undefined for an empty list. */
 export function readDisks(members: readonly wire.RosterMember[], field: string): Disks | undefined {
   const disks = new Map<number, string>();
   for (const m of members) {

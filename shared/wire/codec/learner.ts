@@ -1,4 +1,4 @@
-/** Between learners and acceptors: converts domain messages to and from frames of AcceptorService.Follow. */
+/** Converts the messages between learners and acceptors to and from the frames of AcceptorService.Follow. */
 import { assertNever } from '../../base/assert.ts';
 import type { Configuration } from '../../membership/configuration.ts';
 import type { Disks, Remembered } from '../../membership/introduction.ts';
@@ -55,15 +55,15 @@ import type { Pulsed } from './pulse.ts';
 /** The first message of a learner to an acceptor. */
 export interface FollowHello {
   readonly header: Header;
-  /** 32 hex digits. */
+  /** The learner's disk id, 32 hex digits. */
   readonly learnerDisk: string;
   /** Whether new votes are sent with their values. */
   readonly values: boolean;
-  /** The record about this acceptor on the learner's disk, undefined if there is none. */
+  /** The start and journal position that the learner last stored for this acceptor; undefined if none. */
   readonly remembered: Remembered | undefined;
-  /** The acceptor that it is meant for. */
+  /** The id of the acceptor that the learner expects to reach. */
   readonly acceptor: number;
-  /** The roster that the learner's disk has learned from, if any. */
+  /** The roster of the acceptors from which the learner's data came, if it has any. */
   readonly roster?: Disks | undefined;
   /** Absent if the learner has no zone. */
   readonly zone?: string | undefined;
@@ -76,12 +76,12 @@ export type ToLearnerOrTip = ToLearner | Tip | Ended;
 
 /** One frame from an acceptor. */
 export interface FollowFrame extends Pulsed {
-  /** In the first frame of a stream. */
+  /** Set only in the first frame of a stream. */
   readonly welcome: Welcome | undefined;
   /** The newest journal position that the messages depend on, −1 for none (R3). */
   readonly position: number;
   readonly messages: readonly ToLearnerOrTip[];
-  /** In the last frame of a stream whose configuration is closed. */
+  /** The newest configuration. Set only in the last frame of a stream whose own configuration was replaced. */
   readonly configuration?: Configuration;
   readonly members?: ClusterMembers;
 }
@@ -119,19 +119,22 @@ export function decodeFollowRequest(
   };
 }
 
-/** A later list of members comes without a welcome. */
+/** Encodes an acceptor's first frame. With `welcome` undefined, encodes a later update of the list of members. */
 export function encodeFollowWelcome(welcome: Welcome | undefined, members?: ClusterMembers): Buffer {
   const frame = { welcome: welcome && writeWelcome(welcome), members: members && writeMembers(members), messages: [] };
   return asBuffer(FollowResponse.encode(frame).finish());
 }
 
-/** The last frame of a stream whose configuration is closed: it names the newest one (R17). */
+/** Encodes the last frame of a stream whose configuration was replaced. It carries the newest configuration (R17). */
 export function encodeFollowNotice(newest: Configuration): Buffer {
   const frame = { welcome: undefined, position: undefined, messages: [], configuration: writeConfiguration(newest) };
   return asBuffer(FollowResponse.encode(frame).finish());
 }
 
-/** `position`: the newest journal position that the frame depends on, −1 for none (R3). */
+/**
+ * Encodes messages to a learner as one frame. `position` is the newest journal position that they depend on, or −1 for
+ * none (R3).
+ */
 export function encodeToLearner(messages: readonly ToLearnerOrTip[], position: number): Buffer {
   const before = encodeField(POSITION, writeOrNone(position));
   return messages.length === 0
@@ -139,9 +142,9 @@ export function encodeToLearner(messages: readonly ToLearnerOrTip[], position: n
     : joinFrames(messages.map((m, at) => encodeOne(m, at === 0 ? before : NOTHING)));
 }
 
-/** FollowResponse.position. */
+/** The field number of `FollowResponse.position`. */
 const POSITION = 2;
-/** FollowResponse.messages, ToLearner.votes. */
+/** The field numbers of `FollowResponse.messages` and `ToLearner.votes`. */
 const VOTES = [3, 1] as const;
 
 function encodeOne(m: ToLearnerOrTip, before: Uint8Array): Buffer {
@@ -245,7 +248,8 @@ function readHeld(m: wire.Held): Held | Ended {
   if (m.ended) return { kind: 'ended', log: logName(m.log) };
   const held = whole(m.held, 'held.held');
   const agreed = whole(m.agreed, 'held.agreed');
-  // Digests are compared only for data on disk. A higher number would let acceptors trim what no learner holds.
+  // `agreed` must not exceed `held`, because digests are compared only for data on disk. A higher value would let
+  // acceptors trim slots that no learner has stored.
   notBelow(held, agreed, 'held.held', 'held.agreed');
   return { kind: 'held', log: logName(m.log), held, agreed, ...(m.stopped ? { isStopped: true } : {}) };
 }

@@ -1,4 +1,4 @@
-/** The list of members (R18) in messages and on an acceptor's disk. */
+/** Encodes and validates the list of members (R18), for messages and for an acceptor's disk. */
 import { isStoreLog } from '../../machine/stores.ts';
 import { GROUP_FORM, GROUP_NAME } from '../../membership/groups.ts';
 import type { Placement } from '../../membership/groups.ts';
@@ -30,7 +30,7 @@ export function writeListedMember(listed: ListedMember): wire.ListedMember {
   return { ...writeMemberName(listed), address, zone, pinned, group };
 }
 
-/** Throws INVALID_ARGUMENT, as do all readers below. */
+/** Validates a list of members. Like all the `read` functions below, it throws INVALID_ARGUMENT. */
 export function readMembers(given: wire.MemberList | undefined, field = 'members'): ClusterMembers {
   const { number, configuration, members, removed, leaderZone, placements } = need(given, field);
   const list = {
@@ -79,7 +79,7 @@ export function readGroup(group: string, field: string): string {
   return GROUP_NAME.test(group) ? group : refuse(`${field} must be ${GROUP_FORM}`);
 }
 
-/** An empty name stands for no zone. */
+/** Validates a zone's name. An empty name means no zone. */
 export function readZone(zone: string, field: string): string {
   return zone === '' || ZONE_NAME.test(zone) ? zone : refuse(`${field} must be ${ZONE_FORM}`);
 }

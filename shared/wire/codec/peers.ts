@@ -1,4 +1,7 @@
-/** Between proposers: converts domain messages to and from frames of both streams of PeerService, and the unary Finish. */
+/**
+ * Converts the messages between proposers to and from their wire form, for both streams of PeerService and the unary
+ * Finish.
+ */
 import { parseReason } from '../../base/reasons.ts';
 import { shortened } from '../../base/errors.ts';
 import { assertNever } from '../../base/assert.ts';
@@ -34,7 +37,7 @@ import type { Header } from './header.ts';
 // ── frames ────────────────────────────────────────────────────────────────────────────────────────────────────────────
 // The requests and responses of both streams have the same two fields, so one encoding serves all four. A test checks this.
 
-/** The first frame of either stream, in both directions: it identifies the proposer. */
+/** Encodes the first frame of either stream, in either direction, which identifies the sending proposer. */
 export function encodePeerHello(header: Header): Buffer {
   return asBuffer(ForwardingRequest.encode({ hello: writeHeader(header), messages: [] }).finish());
 }
@@ -149,7 +152,7 @@ function writeHeartbeat(m: Heartbeat): wire.Heartbeat {
     proposer,
     incarnation: bytesOf(m.incarnation, INCARNATION_BYTES, 'incarnation'),
     ledCount,
-    // The exclusive or of 32-bit numbers is signed in JavaScript, but unsigned on the wire.
+    // JavaScript's XOR gives a signed 32-bit number, but the field is unsigned.
     ledDigest: ledDigest >>> 0,
     preferred: m.isPreferred === true,
   };
@@ -161,7 +164,8 @@ function readHeartbeat(m: wire.Heartbeat): Heartbeat {
     proposer: member(m.proposer, 'heartbeat.proposer'),
     incarnation: hexOf(m.incarnation, INCARNATION_BYTES, 'heartbeat.incarnation'),
     ledCount: whole(m.ledCount, 'heartbeat.led_count'),
-    // Signed again: otherwise every second digest would differ from the receiver's own and cause a question each time.
+    // Convert back to signed. Otherwise half of all digests would differ from the receiver's own, and each heartbeat
+    // would trigger a request for the full list.
     ledDigest: m.ledDigest | 0,
     ...(m.preferred && { isPreferred: true }),
   };
@@ -214,12 +218,10 @@ function readForward(m: wire.Forward): Forward {
   };
 }
 
-/** Also used for the unary call. */
 export function writeFinish(m: Finish): wire.Finish {
   return { log: m.log, from: m.from, to: m.to };
 }
 
-/** Also used for the unary call. */
 export function readFinish(wireFinish: wire.Finish | undefined): Finish {
   const m = need(wireFinish, 'finish');
   const from = whole(m.from, 'finish.from');
@@ -233,7 +235,7 @@ export function readFinish(wireFinish: wire.Finish | undefined): Finish {
 
 // ── answers ───────────────────────────────────────────────────────────────────────────────────────────────────────────
 
-/** Outcomes, by the numbers of the enum. */
+/** Outcomes, indexed by their enum value. */
 export const OUTCOMES: readonly (Outcome | undefined)[] = [undefined, 'none', 'unknown'];
 
 function writeAnswer(answer: Answer): NonNullable<wire.Forwarded['answer']> {

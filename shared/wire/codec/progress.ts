@@ -1,4 +1,4 @@
-/** The progress of a proposal, sent to clients and between proposers. */
+/** Encodes and decodes a proposal's progress events, which are sent to clients and between proposers. */
 import type { Progress } from '../../paxos/peers.ts';
 import type * as wire from '../gen/synod/v1/proposer.ts';
 import { ProgressKind } from '../gen/synod/v1/proposer.ts';
@@ -11,7 +11,10 @@ const KINDS = {
   untold: ProgressKind.PROGRESS_KIND_UNTOLD,
 } as const;
 
-/** `nameOf`: returns the receiver's name for the acceptor at a position in the configuration. `sequence`: the proposal of a stream. */
+/**
+ * `nameOf` maps an acceptor's index in the configuration to the number that the receiver knows it by. `sequence`
+ * identifies the proposal on a stream.
+ */
 export function writeProgress(progress: Progress, nameOf: (position: number) => number, sequence = 0): wire.Progress {
   const kind = KINDS[progress.kind];
   const none = { sequence, kind, member: 0, ballot: undefined, slot: undefined };
@@ -21,7 +24,7 @@ export function writeProgress(progress: Progress, nameOf: (position: number) => 
   return progress.kind === 'accepted' ? { ...about, slot: progress.slot } : about;
 }
 
-/** The inverse. Throws INVALID_ARGUMENT. */
+/** The inverse of `writeProgress`. Throws INVALID_ARGUMENT. */
 export function readProgress(m: wire.Progress, positionOf: (name: number) => number): Progress {
   switch (m.kind) {
     case ProgressKind.PROGRESS_KIND_FORWARDED:

@@ -1,15 +1,18 @@
-/** Heartbeats on the streams to an acceptor (`SessionRequest.pulse`). They tell who hears whom. */
+/**
+ * Heartbeats ("pulses") on the streams to an acceptor. The acceptor echoes them, which shows in which directions a link
+ * works.
+ */
 import { encodeField } from './framing.ts';
 
-/** The number of the field, which is the same in both streams and both directions. */
+/** The field number of `pulse`, which is the same in the requests and responses of both Session and Follow. */
 export const PULSE = 15;
 
-/** Makes a frame for any of the four. */
+/** Encodes a frame with only a pulse. It is valid on both streams, in both directions. */
 export function encodePulse(pulse: number): Buffer {
   return encodeField(PULSE, pulse);
 }
 
-/** A part of a decoded frame. */
+/** A decoded frame that may carry a pulse. */
 export interface Pulsed {
   readonly pulse?: number;
 }
@@ -25,7 +28,9 @@ interface AcceptorFrame extends Pulsed {
   readonly position?: number;
 }
 
-/** The heartbeat of an acceptor's frame, if it has one, and whether the frame holds nothing else. */
+/**
+ * Returns the pulse of an acceptor's frame, and whether that is all the frame contains; undefined if it has no pulse.
+ */
 export function pulseOf(frame: AcceptorFrame): { readonly value: number; readonly isAlone: boolean } | undefined {
   const { pulse, welcome, messages, configuration, position = -1 } = frame;
   if (pulse === undefined) return undefined;

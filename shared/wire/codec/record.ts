@@ -1,8 +1,8 @@
 /**
- * Journal records of an acceptor: converts AcceptorRecord to and from the bytes of a journal.v1.AcceptorRecord.
+ * Converts an acceptor's journal entries to and from the bytes of a journal.v1.AcceptorRecord.
  *
- * Bytes that are not such a record mean a broken disk or a newer program, because the journal's checksums have passed by then. Reading
- * stops with DATA_LOSS: a record is never skipped.
+ * The journal has already verified its checksums, so an entry that cannot be decoded means a faulty disk or a newer
+ * program. Decoding then throws DATA_LOSS; an entry is never skipped.
  */
 import { assertNever } from '../../base/assert.ts';
 import { SynodError } from '../../base/errors.ts';
@@ -29,7 +29,7 @@ import {
 import { encodeRun, lengthTag, unlessZero } from './framing.ts';
 import { readRecordedLearner, writeRecordedLearner } from './learner.ts';
 
-/** The bytes of one journal entry. The batch of a vote is copied as a whole, never value by value. */
+/** Encodes one journal entry. A vote's batch is copied in one piece, never value by value. */
 export function encodeRecord(record: AcceptorRecord): Buffer {
   if (record.kind === 'vote')
     return encodeRun(VOTE, record, [record.batch.count, record.batch.bytes, unlessZero(record.watermark)]);
@@ -55,12 +55,16 @@ function decoded<T>(bytes: Uint8Array, convert: (r: disk.AcceptorRecord['record'
   }
 }
 
-/** A vote's name of the log comes first in its entry, after the tags and lengths of both messages and of the name. */
+/**
+ * Maximum offset of the log's name in a vote entry. Only the tag and length of the vote, and those of the name, precede
+ * it.
+ */
 const BEFORE_NAME_MAX = 1 + 5 + 1 + 2;
 
 /**
- * Reads the votes for slots [from, to) of one log among entries of all logs: undefined for any other entry. Those are decoded no further
- * than needed, because an old vote may lie among a megabyte of them.
+ * Returns a function that decodes an entry if it is a vote of `log` that overlaps the slots [from, to), and otherwise
+ * returns undefined. It rejects other entries as cheaply as possible, because one wanted vote may lie among a megabyte
+ * of them.
  */
 export function voteReader(log: string, from: number, to: number): (entry: Uint8Array) => VoteRecord | undefined {
   const name = Buffer.from(log);
@@ -78,15 +82,16 @@ export function voteReader(log: string, from: number, to: number): (entry: Uint8
   };
 }
 
-/** AcceptorRecord.vote. */
+/** The field number of `AcceptorRecord.vote`. */
 const VOTE = [2];
 
-/** The log of a vote, without decoding the rest; undefined for any other entry. */
+/** Returns the log name of a vote entry without decoding the rest; undefined for any other entry. */
 export function logOfVote(entry: Uint8Array): string | undefined {
   if (entry[0] !== lengthTag(2)) return undefined;
   let at = 1;
   while ((entry[at] ?? 0) >= 0x80) at++;
-  // The tag of the name, and its length in one byte or two.
+  // `at` is the last byte of the vote's length. It is followed by the name's tag, then the name's length in one or two
+  // bytes.
   const [low = 0, high = 0] = [entry[at + 2], entry[at + 3]];
   const [start, length] = low < 0x80 ? [at + 3, low] : [at + 4, (low & 0x7f) + (high << 7)];
   return asBuffer(entry).toString('utf8', start, start + length);

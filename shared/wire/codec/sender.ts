@@ -21,20 +21,24 @@ interface Readable {
 
 const CLIENT: Sender = { role: 'client', id: 0 };
 
-/** How the first message of a method is read if it arrives as bytes. */
+/** The request decoder of each method, by path, for messages that arrive as raw bytes. */
 const READERS = new Map<string, (bytes: Buffer) => unknown>(
   [AcceptorServiceService, LearnerServiceService, PeerServiceService, ProposerServiceService].flatMap((service) =>
     (Object.values(service) as Readable[]).map((method) => [method.path, method.requestDeserialize] as const),
   ),
 );
 
-/** The sender of the first message of a call, decoded or as bytes. If it names no one or cannot be read, it is a client. */
+/**
+ * Returns the sender named in a call's first message, which may be decoded or raw bytes. A message that names nobody or
+ * cannot be decoded counts as a client's.
+ */
 export function senderOf(path: string, message: unknown): Sender {
   try {
     const { role, id } = readClientHeader(headerOf(decoded(path, message)));
     return { role, id };
   } catch {
-    // The handler refuses it with a reason. Here it only matters that the sender is unknown.
+    // The handler will refuse the malformed message with a proper error. Here it only matters that the sender is
+    // unknown.
     return CLIENT;
   }
 }

@@ -1,4 +1,7 @@
-/** The messages of ConfigurationService, with which acceptors go from one configuration to the next (R17). */
+/**
+ * Encodes and validates the messages of ConfigurationService, with which acceptors move from one configuration to the
+ * next (R17).
+ */
 import type { Configuration } from '../../membership/configuration.ts';
 import type { ClusterMembers, MemberName } from '../../membership/member-list.ts';
 import { isConfiguration } from '../../membership/successor.ts';
@@ -24,11 +27,11 @@ import {
 import { readRecordedLearner, writeRecordedLearner } from './learner.ts';
 import { readMemberNames, readMembers, readZone, writeMemberName, writeMembers } from './members.ts';
 
-/** Where one acceptor stands. See `Standing` in configuration_service.proto. */
+/** An acceptor's state with respect to its newest configuration. configuration_service.proto describes the fields. */
 export interface Standing {
   readonly acceptor: number;
   readonly disk: string;
-  /** Of the newest configuration that it knows; 0 for none. */
+  /** The number of the newest configuration that the acceptor knows; 0 for none. */
   readonly number: number;
   readonly isMember: boolean;
   readonly speaks: boolean;
@@ -37,7 +40,7 @@ export interface Standing {
   readonly logs: number;
   readonly holdsPrevious: boolean;
   readonly trouble: string;
-  /** For the journal of a further configuration. */
+  /** Whether the disk is too full for the journal of another configuration. */
   readonly lacksSpace: boolean;
   readonly memberList: number;
   readonly zone: string;
@@ -60,15 +63,15 @@ export interface Exchanged {
   readonly members?: ClusterMembers | undefined;
 }
 
-/** The journal that an answer comes from. */
+/** Identifies the journal that a response was read from. */
 export interface Source {
   readonly disk: string;
-  /** The id of its configuration. */
+  /** The id of the journal's configuration. */
   readonly configuration: string;
 }
 
 export interface Listing {
-  /** Of the configuration in which the caller inherits. */
+  /** The number of the new configuration, for which the caller is copying logs. */
   readonly number: number;
   readonly tombstones: boolean;
   readonly after: string;
@@ -76,7 +79,7 @@ export interface Listing {
 
 export interface Listed {
   readonly source: Source;
-  /** Ascending. */
+  /** Log names or tombstones, in ascending order. */
   readonly names: readonly string[];
   readonly more: boolean;
   readonly learners: readonly RecordedLearner[];
@@ -95,7 +98,7 @@ export interface HandedOver {
   readonly logs: number;
 }
 
-/** Logs in one request to hand over. */
+/** Maximum number of logs in one HandOver request. */
 export const WANTED_MAX = 256;
 
 export function writeStanding(s: Standing): wire.Standing {
@@ -142,7 +145,7 @@ export function readExchanged({ standing, history, proposed, members }: wire.Exc
   };
 }
 
-/** The fields that hold the value of a decree, in a request and in its answer. */
+/** The two alternative fields for a decree's value, which a Ballot request and its response both have. */
 type SuccessorFields = Pick<wire.BallotResponse, 'successor' | 'members'>;
 
 export function writeSuccessor(value: Successor | undefined): SuccessorFields {
@@ -198,7 +201,10 @@ export function writeListed(listed: Listed): wire.ListResponse {
   };
 }
 
-/** Throws INVALID_ARGUMENT unless it continues the list that was asked for. */
+/**
+ * Validates a page of names. Throws INVALID_ARGUMENT unless they are of the requested kind, and ascend from
+ * `asked.after`.
+ */
 export function readListed({ source, names, more, learners }: wire.ListResponse, asked: Listing): Listed {
   for (const [at, name] of names.entries()) {
     if (asked.tombstones ? !/^[\da-f]{32}$/.test(name) : logName(name) !== name) refuse('names has no tombstone');

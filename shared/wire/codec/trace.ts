@@ -17,7 +17,7 @@ export interface TraceMember {
 
 /** Identifies one proposal (R12). Session and sequence of a decree are 0. */
 export interface ProposalId {
-  /** 32 hex digits. */
+  /** The client id, 32 hex digits. */
   readonly client: string;
   readonly session: number;
   readonly sequence: number;
@@ -40,7 +40,7 @@ const MESSAGES = [
 export type TraceMessage = Exclude<(typeof MESSAGES)[number], undefined>;
 export const TRACE_MESSAGES = MESSAGES.slice(1) as readonly TraceMessage[];
 
-/** The kinds of events, in the order of the enum, and the optional fields that each always has. */
+/** For each kind of event, the optional fields that it must have. The keys are in the order of the protobuf enum. */
 const NEEDS = {
   sent: ['message', 'peer'],
   received: ['message', 'peer'],
@@ -79,29 +79,29 @@ const PHASES = [undefined, 'prepare', 'accept'] as const;
 /** All possible fields of an event. `TraceEvent` says which ones each kind has. */
 export interface AnyTraceEvent {
   readonly kind: TraceKind;
-  /** Counted by the role from 1, over all its events while anyone follows. */
+  /** Numbers the role's events from 1. Events are counted only while a client follows the trace. */
   readonly sequence: number;
   /** Time of the role's monotonic clock, in milliseconds. */
   readonly atMs: number;
-  /** Sequence of the event that caused this one; 0 if it was caused by a timer or by the end of a turn. */
+  /** The `sequence` of the event that caused this one; 0 if a timer or the sending of batched messages did. */
   readonly cause: number;
   /** Empty if the event is not about a log. */
   readonly log: string;
   readonly message: TraceMessage | undefined;
   readonly peer: TraceMember | undefined;
   readonly ballot: Ballot | undefined;
-  /** The ballot that prevents `ballot`. */
+  /** For a rejection, the higher ballot that caused it. */
   readonly higher: Ballot | undefined;
   /** The slots [first, first + count). */
   readonly first: number | undefined;
   readonly count: number;
   readonly number: number;
-  /** By how much a command has raised the revision of its store. Undefined stands for 0. */
+  /** By how much a command raised its store's revision. Undefined means 0. */
   readonly revisions?: number | undefined;
   readonly word: string;
-  /** For a person. */
+  /** A human-readable explanation. */
   readonly why: string;
-  /** Of a refusal. */
+  /** For a refusal: whether the proposal may have taken effect. */
   readonly outcome?: Outcome | undefined;
   readonly phase: Phase | undefined;
   readonly protocol: Protocol | undefined;
@@ -119,7 +119,7 @@ export type TraceEvent = {
   };
 }[TraceKind];
 
-/** An event of a role's recent past. trace_service.proto explains the fields. */
+/** An event from a role's recent history. trace_service.proto describes the fields. */
 export type TraceStep = TraceEvent & { readonly ms: number; readonly revision: number; readonly revisions: number };
 
 const OUTCOMES = [undefined, 'none', 'unknown'] as const;
@@ -127,31 +127,37 @@ const OUTCOMES = [undefined, 'none', 'unknown'] as const;
 export const TRACE_LIMITS = {
   queueEventsMax: 262_144,
   queueEventsDefault: 16_384,
-  /** Limit for followers of one role. */
+  /** Maximum number of clients that follow one role's trace. */
   followersMax: 16,
-  /** The budget of one follower at one role: a number of events at once, and then a number per second. `waitingMax` is for all together. */
+  /**
+   * The rate limit of each follower: a burst of events, then `aSecond` events per second. `waitingMax` limits the
+   * queued events of all followers together.
+   */
   budget: { burst: 1_000, aSecond: 100, waitingMax: 262_144 },
-  /** Limit for the bytes of a value that is shown. */
+  /** Maximum bytes of a value that an event shows. */
   valueBytes: 64,
-  /** Limit for the ranges of votes of one promise. */
+  /** Maximum number of vote ranges that an event shows for one promise. */
   votesMax: 8,
 } as const;
 
 /** The events that a follower wants. */
 export interface TraceFilter {
-  /** Undefined: all logs. */
+  /** The log to trace; undefined for all logs. */
   readonly log: string | undefined;
   readonly proposal: ProposalId | undefined;
   readonly queueEvents: number;
   readonly values: boolean;
-  /** Also those of stores, which hold what their users may not all see, and the key that signs their tokens. Default: no. */
+  /**
+   * Whether to show the values of stores too. Those can contain data that not every user may read, and the key that
+   * signs tokens. Default: false.
+   */
   readonly storeValues?: boolean;
   readonly idle: boolean;
-  /** The logs of stores, also without `idle`. Default: no. */
+  /** Whether to include the logs of stores even without `idle`. Default: false. */
   readonly stores?: boolean;
 }
 
-/** Reads a request. Throws INVALID_ARGUMENT, with the field and its limit. */
+/** Validates a Follow request. Throws INVALID_ARGUMENT that names the field and its limit. */
 export function readFollow(request: TraceServiceFollowRequest): TraceFilter {
   const { log, proposal, queueEvents, values, idle, stores } = request;
   const max = TRACE_LIMITS.queueEventsMax;
@@ -244,13 +250,13 @@ export function readTraceEvent(wire: WireEvent): TraceEvent | undefined {
   return event as TraceEvent;
 }
 
-/** As `readTraceEvent`. */
+/** Decodes a step. Like `readTraceEvent`, returns undefined for an unknown kind. */
 export function readTraceStep({ event, tookUs, revision, revisions }: WireStep): TraceStep | undefined {
   const read = readTraceEvent(need(event, 'step.event'));
   return read && { ...read, ms: tookUs / 1_000, revision, revisions };
 }
 
-/** The first field that an event of this kind always has, and this one lacks. */
+/** Returns the first field that this kind of event requires and `event` lacks; undefined if it is complete. */
 export function missingField(event: AnyTraceEvent): string | undefined {
   return NEEDS[event.kind].find((field) => event[field] === undefined);
 }
