@@ -30,14 +30,13 @@ export const acceptorSettings = z
     }),
     'journal.bytes.max': size({
       describe:
-        'the size of the journal above which new slots are refused; two more segments are reserved for slots in progress',
+        'refuse new slots when the journal exceeds this size; two more segments are reserved for slots in progress',
       default: mib(JOURNAL_DEFAULTS.bytesMax),
       min: 32 * MIB,
     }),
     'logs.max': optional(
       integer({
-        describe:
-          'the number of logs and decrees above which new ones are refused; if not set, one for each 12 KiB of the heap, and at most 100,000',
+        describe: 'the maximum number of logs and decrees; if not set, one for each 12 KiB of the heap, up to 100,000',
         min: 1,
         max: LIMITS.logsMax,
       }),
@@ -45,7 +44,7 @@ export const acceptorSettings = z
     'trim.holders': optional(
       integer({
         describe:
-          'the least number of learners that must hold a slot before acceptors drop it; it can only raise the number that follows from the quorum system',
+          'the minimum number of learners that must have stored a slot before acceptors trim it; it can raise the number that the quorum system requires, but not lower it',
         min: 1,
         max: 1_000,
       }),
@@ -53,12 +52,12 @@ export const acceptorSettings = z
     'replace.after': optional(
       duration({
         describe:
-          'how long an acceptor with an empty disk waits in the place of a member, until the others make it a member by themselves; if not set, an operator does',
+          'replace a member automatically once an acceptor with an empty disk has been running at its address for this long; if not set, an operator must replace it',
         min: 1_000,
       }),
     ),
     'leader.grace': duration({
-      describe: 'how long a leader is protected from others after its last message',
+      describe: "for this long after a leader's last message, refuse other proposers that try to take over its logs",
       default: `${ACCEPTOR_DEFAULTS.graceMs}ms`,
       min: 1,
       max: 60_000,

@@ -1,7 +1,8 @@
 /**
- * Writes a backup. In each round it lists the logs of one learner of each group, and writes what is new in them as a segment. It asks
- * as a learner that is behind would, but nobody counts it as a voter or a holder, and nobody waits for it. Every segment is a point of the
- * whole cluster, so none is written while a group with a store cannot be read.
+ * The follower continuously copies a cluster's logs into a backup. Each round lists the logs at one learner of each
+ * group, and writes their new entries as a segment file. It uses the same calls as a learner that is catching up, but
+ * is not a member, so the cluster never waits for it. Each segment is a restore point for the whole cluster, so none is
+ * written while a group that has a store is unreachable.
  */
 import type { Clock } from '../../shared/base/clock.ts';
 import { SynodError } from '../../shared/base/errors.ts';
@@ -29,7 +30,7 @@ import type { Snapshot } from './snapshot.ts';
 
 export interface FollowerPorts {
   readonly target: Target;
-  /** For each learner, what opens a connection to it. Asked again after each failure. */
+  /** Returns a function for each learner that connects to it. It is called again after each failure. */
   readonly findLearners: () => Promise<readonly (() => Learner)[]>;
   readonly log: Log;
   readonly clock: Clock;
@@ -42,16 +43,19 @@ export interface FollowerSettings {
   readonly keepMs: number;
 }
 
-/** While nothing happens, an empty segment says so this often. Milliseconds. */
+/**
+ * While no log changes, an empty segment is written at this interval, in milliseconds, to show that the backup is
+ * current.
+ */
 export const IDLE_MS = 10_000;
-/** Every so many segments name the ends of all logs, so a restart reads no more than these. */
+/** One segment in this many records the end of every log, so a restart reads at most this many segments. */
 const ALL_ENDS_EVERY = 64;
-/** A snapshot is due when the segments since the last one weigh twice as much as that, and at least this. */
+/** A new snapshot is due once the segments since the last one weigh twice its size, and at least this many bytes. */
 const WEIGHT_MIN = 64 * 1024 * 1024;
-/** With very many logs, to list them takes at most this part of a learner's time. */
+/** With very many logs, rounds are spaced out so that listing them takes at most this fraction of a learner's time. */
 const LISTING_PART = 0.1;
 
-/** What can fail, with the words for it. A failure is reported until the same kind of work has succeeded. */
+/** The kinds of failure, with their messages. A failure is reported until the same kind of work succeeds. */
 const FAILURES = {
   segment: 'a segment could not be written',
   snapshot: 'a snapshot could not be written',
@@ -60,36 +64,39 @@ const FAILURES = {
 } as const;
 type FailureKind = keyof typeof FAILURES;
 
-/** No further round would help. */
+/** A fatal error, which retrying cannot fix. */
 class Refusal extends SynodError {}
 
 export class Follower {
-  /** Since the start. */
+  /** Event counts since the process started. */
   readonly counts = { segments: 0, snapshots: 0, gaps: 0, failures: 0, lost: 0, removed: 0 };
   readonly #failures = new Map<FailureKind, string>();
   readonly #ports: FollowerPorts;
   readonly #settings: FollowerSettings;
   readonly #writer = newId();
   readonly #stop = new AbortController();
-  /** Empty until the target is taken. */
+  /** The cluster's id; empty until the target has been claimed. */
   #cluster = '';
   #position: Position = { number: 0, ends: undefined, base: undefined, restorableAt: undefined };
   #learner: Chosen | undefined;
-  /** Whether the next round goes to the next learner. */
+  /** Whether the next round must connect to the next learner. */
   #mustMove = true;
-  /** Counts all moves to another learner, and the rounds that have failed in a row. */
+  /** `#turn` counts the switches to another learner, and `#tried` the consecutive failed rounds. */
   #turn = 0;
   #tried = 0;
   #listingMs = 0;
   #writtenAt = -Infinity;
-  /** The placements as of the last segment, in JSON. Undefined if they are not known. */
+  /** The placements as of the last segment, as JSON; undefined if they are unknown. */
   #recorded: string | undefined;
-  /** Which stores cannot be read, until a listing succeeds. A round that begins at a learner of their group fails without naming them. */
+  /**
+   * The error that names the stores whose group is unreachable, kept until a listing succeeds. It is reported instead
+   * of later errors, because a round that starts at a learner of that group fails without naming the stores.
+   */
   #uncovered: string | undefined;
-  /** The snapshot that is being written, or that waits for the segment that completes it. */
+  /** The snapshot in progress. `taken` is set once it is written, while it waits for the segment that completes it. */
   #snapshot: { readonly learner: Source; taken?: Snapshot } | undefined;
   #snapshotAfter = -Infinity;
-  /** Snapshots and retention, one after the other. Rounds go on meanwhile. */
+  /** The queue of snapshots and retention passes. They run one at a time, concurrently with the rounds. */
   #background: Promise<void> = Promise.resolve();
   #isPruneQueued = false;
 
@@ -98,7 +105,7 @@ export class Follower {
     this.#settings = settings;
   }
 
-  /** The id of the cluster; undefined until a learner has answered, and the target is taken. */
+  /** The cluster's id; undefined until a learner has responded and the target has been claimed. */
   get cluster(): string | undefined {
     return this.#cluster === '' ? undefined : this.#cluster;
   }
@@ -108,14 +115,15 @@ export class Follower {
     return this.#position.restorableAt;
   }
 
-  /** Why the backup cannot do its work at present; undefined while it works. */
+  /** The errors that currently affect the backup; undefined while it is healthy. */
   get failure(): string | undefined {
     return this.#failures.size === 0 ? undefined : [...this.#failures.values()].join('; ');
   }
 
-  /** Lists the backup. If a file between the last snapshot and the last segment is gone, a new snapshot becomes due. */
+  /** Lists the backup's files. If the last snapshot or a later segment is missing, a new snapshot becomes due. */
   async survey(): Promise<Catalog> {
-    // Rounds go on during the listing, so only what was written before it must be in it.
+    // Capture the position first. Rounds continue during the listing, so it need only contain what was written before
+    // it began.
     const { base, number } = this.#position;
     const catalog = await readCatalog(this.#ports.target);
     const chain = catalog.chains.find(({ bases }) => bases.some(({ name }) => name === base?.name));
@@ -124,7 +132,10 @@ export class Follower {
     return catalog;
   }
 
-  /** Resolves once the signal has come. Rejects if the target is not this follower's, or the settings are wrong. */
+  /**
+   * Runs rounds until `signal` aborts. Rejects if the target belongs to another follower or cluster, or the settings
+   * are wrong.
+   */
   async run(signal: AbortSignal): Promise<void> {
     const { clock } = this.#ports;
     const stop = (): void => {
@@ -136,7 +147,7 @@ export class Follower {
     try {
       while (!signal.aborted) {
         const began = clock.now();
-        // The next learner is asked at once, unless all have just failed.
+        // After a failed round, try the next learner without a pause, unless all of them have just failed.
         if (!(await this.round()) && this.#tried <= (this.#learner?.among ?? 0)) continue;
         const pauseMs = Math.max(this.#settings.intervalMs, Math.min(IDLE_MS, this.#listingMs / LISTING_PART));
         await sleep(clock, Math.max(0, began + pauseMs - clock.now()), signal);
@@ -147,21 +158,25 @@ export class Follower {
     }
   }
 
-  /** Resolves when no snapshot and no retention is under way. */
+  /** Resolves when the queued snapshots and retention passes have finished. */
   settled(): Promise<void> {
     return this.#background;
   }
 
-  /** Writes one segment, if one is due. False if that failed; the next round then asks another learner. Rejects as `run`. */
+  /**
+   * Writes one segment if one is due. Returns false on a failure, and the next round then uses another learner. Rejects
+   * on the same fatal errors as `run`.
+   */
   async round(): Promise<boolean> {
     try {
       const { connected, among } = await this.#connect();
       if (this.#cluster === '') await this.#takeTarget(await connected.cluster());
       await this.#checkSnapshot();
-      // Once all learners have been tried, a log that is in trouble everywhere must not hold up the others.
+      // Reject a learner that may be behind only until all have been tried. A log that is stuck on every learner must
+      // not block the backup of the others.
       const { number } = this.#position;
       await this.#follow(connected, this.#tried < among && among > 1);
-      // It has the number of the segment that was just written.
+      // Start a snapshot only right after writing a segment, because it is named after that segment's number.
       if (this.#position.number > number && this.#isSnapshotDue()) this.#beginSnapshot(connected.fork());
       this.#tried = 0;
       this.#failures.delete('segment');
@@ -171,7 +186,7 @@ export class Follower {
       if (!(error instanceof SynodError) || error instanceof Refusal || (this.#cluster === '' && isWrongSetup(error)))
         throw error;
       if (error instanceof Uncovered) this.#uncovered = error.message;
-      // A learner that restarts is no failure of the backup as long as another one can still be asked.
+      // Report the failure only once every learner has failed. One restarting learner is not a failure of the backup.
       this.#fail('segment', this.#uncovered ?? error.message, ++this.#tried > (this.#learner?.among ?? 0));
       if (isFull(error) && this.#cluster !== '') this.#queuePrune();
       this.#mustMove = true;
@@ -185,7 +200,10 @@ export class Follower {
     this.#ports.log.warn({ learner: this.#learner?.connected.address, error: cause }, FAILURES[kind]);
   }
 
-  /** Without its snapshot no new segment can be restored, so this does not wait for the next survey. */
+  /**
+   * Checks that the last snapshot still exists. This runs every round instead of waiting for a survey, because no new
+   * segment can be restored without it.
+   */
   async #checkSnapshot(): Promise<void> {
     const { base } = this.#position;
     if (base !== undefined && !(await this.#ports.target.has(base.name))) this.#loseBase(`${base.name} is missing`);
@@ -218,11 +236,14 @@ export class Follower {
     this.#position = position;
     this.#cluster = cluster;
     log.info({ cluster, to: target.where, segment: position.number }, 'following');
-    // The time to keep may be shorter than before this start.
+    // Run retention now, because `keep` may have been lowered since the last run.
     this.#queuePrune();
   }
 
-  /** Also notices a target that was emptied, or is no longer mounted. */
+  /**
+   * Throws a fatal error unless the label still names this process as the writer. This also detects a target that was
+   * emptied or unmounted.
+   */
   async #requireOwnTarget(): Promise<void> {
     const { target } = this.#ports;
     const { writer } = await readLabel(target).catch((error: unknown) => {
@@ -237,11 +258,15 @@ export class Follower {
       );
   }
 
-  /** `isChoosy`: rejects if another learner may have more. */
+  /**
+   * Lists the learner's logs, and writes a segment or a gap if one is due. With `isChoosy`, rejects instead if another
+   * learner may be further ahead.
+   */
   async #follow(learner: Source, isChoosy: boolean): Promise<void> {
     const { clock, unixMs, log } = this.#ports;
     const position = this.#position;
-    // Only a listing that is later than the snapshot knows of the logs that ended while it was taken.
+    // Read this before listing. Only a listing made after the snapshot can complete it, because only that shows which
+    // logs ended meanwhile.
     const taken = this.#snapshot?.taken;
     const began = clock.now();
     const listing = await learner.list(this.#cluster);
@@ -253,7 +278,9 @@ export class Follower {
     const endOf = (name: string): number => ends?.get(name) ?? 0;
     const applied = new Map(logs.map((each) => [each.log, each.applied]));
     const behind = ends && (await this.#behind(learner, applied, ends));
-    // The rows of a plain log hold all that its limits keep. Those of a state machine would hide the points before them.
+    // Look for a state machine's log whose next entries the learner has already dropped, which forces a gap. A plain
+    // log can be copied as rows instead, since those contain all its retained entries. A state machine's rows are only
+    // its latest state, so the points in between could not be restored.
     const dropped =
       ends && logs.find((each) => each.first > endOf(each.log) && each.log.startsWith(MACHINE_LOG_PREFIX));
     const doubt = listing.doubt ?? behind ?? (dropped && `it has dropped entries of log "${dropped.log}"`);
@@ -276,7 +303,7 @@ export class Follower {
       await this.#writeSegment(learner, { time, news, ends, completes, placements, isMoved });
   }
 
-  /** Forgets the logs that were ended. Returns in which other one the learner is behind the backup, if in any. */
+  /** Removes ended logs from `ends`. Returns a message if the learner is behind the backup in any other log. */
   async #behind(
     learner: Source,
     applied: ReadonlyMap<string, number>,
@@ -291,7 +318,7 @@ export class Follower {
 
   async #writeGap(time: number, ends: Map<string, number>): Promise<void> {
     const position = this.#position;
-    // For good, even if the write seems to fail: the file may be there.
+    // Reset the position before the write, and leave it reset on a failure, because the gap file may exist anyway.
     position.ends = undefined;
     position.base = undefined;
     this.#dropSnapshot();
@@ -317,14 +344,16 @@ export class Follower {
           yield frame;
         }
       }
-      // Retention keeps the segments from a base on, so one that completes a snapshot names all ends, too.
+      // A segment that completes a snapshot also records all ends, because retention may delete all segments before
+      // that snapshot.
       const hasAllEnds = completes !== undefined || (position.number + 1) % ALL_ENDS_EVERY === 0;
       const named = hasAllEnds ? new Map([...ends, ...reached]) : reached;
       const revisions = completes && [...completes.revisions];
       const placed = isMoved || hasAllEnds ? placements : undefined;
       yield { $case: 'index', value: { cluster, ends: [...named], hasAllEnds, revisions, placements: placed } };
     }
-    // A write that seems to fail may leave its file, with placements that the next segment must correct.
+    // A write that reports failure may still have stored these placements. Mark them unknown, so that the next segment
+    // records them again.
     if (isMoved) this.#recorded = undefined;
     await this.#write({ time, isGap: false, completes: completes?.number }, frames());
     this.#recorded = JSON.stringify(placements);
@@ -357,7 +386,7 @@ export class Follower {
     const { target, clock } = this.#ports;
     const after = { number: this.#position.number, ends: new Map(this.#position.ends) };
     const snapshot: { readonly learner: Source; taken?: Snapshot } = (this.#snapshot = { learner });
-    // Expired files go first, because the disk may have no room for the snapshot beside them.
+    // Delete expired files first, because the disk may have no room for the snapshot otherwise.
     this.#queuePrune();
     this.#inBackground('snapshot', async () => {
       const began = clock.now();
@@ -366,7 +395,8 @@ export class Follower {
       } catch (error) {
         if (this.#snapshot !== snapshot) return;
         this.#snapshot = undefined;
-        // Attempts that fail take at most half of the time, and go to the learners in turn.
+        // Wait as long as the failed attempt took, so that failures use at most half of the time, and retry at the next
+        // learner.
         this.#snapshotAfter = 2 * clock.now() - began;
         this.#mustMove = true;
         throw error;
@@ -425,13 +455,13 @@ export class Follower {
 
 interface Chosen {
   readonly connected: GroupedSource;
-  /** How many learners there are. */
+  /** The number of known learners. */
   readonly among: number;
 }
 
 interface Round {
   readonly time: number;
-  /** The logs that have more than the backup. */
+  /** The logs with entries that the backup lacks. */
   readonly news: Listing['logs'];
   readonly ends: Map<string, number>;
   readonly completes: Snapshot | undefined;
@@ -440,7 +470,7 @@ interface Round {
   readonly isMoved: boolean;
 }
 
-/** At the start, these mean a wrong setting, a wrong credential or a wrong target. */
+/** Whether an error during startup indicates a wrong setting, credential or target, so that retrying is pointless. */
 function isWrongSetup({ code }: SynodError): boolean {
   return ['INVALID_ARGUMENT', 'FAILED_PRECONDITION', 'PERMISSION_DENIED', 'DATA_LOSS'].includes(code);
 }

@@ -1,6 +1,7 @@
 /**
- * Reads a cluster whose stores are in groups of learners (R19). One learner gives the logs that are everywhere, and the stores of its own
- * group. Every other store comes from the first learner of its group that answers.
+ * Presents a cluster whose stores are spread over groups of learners (R19) as one source. The first learner supplies
+ * the logs that all learners have, and its own group's stores. Each other store comes from the first learner of its
+ * group that responds.
  */
 import { SynodError } from '../../shared/base/errors.ts';
 import { storeLog, storeNumber } from '../../shared/kv/log.ts';
@@ -19,22 +20,22 @@ interface Connected {
   readonly learner: Learner;
 }
 
-/** A failure names at most this many stores of a group. */
+/** Maximum number of a group's stores that an error message names. */
 const NAMED_MAX = 5;
 
-/** A group that has a store cannot be read. */
+/** The error when no learner can be read in a group that has a store. */
 export class Uncovered extends SynodError {}
 
 export class GroupedSource implements Source {
   readonly #first: Connected;
   /** The other learners, in the order in which they are tried. */
   readonly #others: readonly Open[];
-  /** Every connection that is open, so that `close` also ends a search. */
+  /** All open connections, so that `close` also interrupts a listing that is still trying learners. */
   readonly #opened = new Map<Open, Learner>();
   /** The learner in use for each group, and the placements, as of the last listing. */
   #byGroup: ReadonlyMap<string, Open> = new Map();
   #placements: readonly Placement[] = [];
-  /** The list of stores can have megabytes, so it is asked for only when its log has grown. */
+  /** The cached list of stores. It can have megabytes, so it is fetched again only when its log has grown. */
   #stores: { readonly applied: number; readonly list: StoresList } | undefined;
   #isClosed = false;
 
@@ -51,7 +52,10 @@ export class GroupedSource implements Source {
     return this.#first.learner.cluster();
   }
 
-  /** Lists the logs of all groups. Rejects if a group that has a store does not answer. Moves are left out of the placements. */
+  /**
+   * Lists the logs of all groups. Rejects if no learner responds in a group that has a store. The returned placements
+   * omit the target groups of moves in progress.
+   */
   async list(cluster: string): Promise<Listing> {
     const first = await this.#first.learner.list(cluster);
     const placements = withoutMoves(first.placements);
@@ -65,7 +69,8 @@ export class GroupedSource implements Source {
       const listing = missing.size === 0 ? undefined : await this.#connect(open).list(cluster).catch(asFailure);
       if (listing instanceof SynodError) cause = listing.message;
       else if (listing !== undefined && missing.has(listing.group)) {
-        // At the end of a move, two learners with different lists may each leave a store to the other.
+        // Use this learner only if its placements match. As a move ends, two learners with different lists may each
+        // omit the store, expecting the other to have it.
         if (JSON.stringify(withoutMoves(listing.placements)) === JSON.stringify(placements)) {
           missing.delete(listing.group);
           byGroup.set(listing.group, open);
@@ -87,7 +92,8 @@ export class GroupedSource implements Source {
   async isEnded(cluster: string, log: string): Promise<boolean> {
     const learner = this.#findHolder(log);
     if (learner !== undefined) return learner.isEnded(cluster, log);
-    // Only a learner of its group can ask about the log of a store, and a group whose last store was deleted may be gone.
+    // The store's group may be gone after its last store was deleted, and only that group could answer. Consult the
+    // list of stores instead.
     const { stores, last } = await this.#first.learner.stores(cluster);
     const number = storeNumber(log) ?? Infinity;
     return number <= last && ![DEFAULT_STORE, ...stores].some((store) => store.number === number);
@@ -99,7 +105,7 @@ export class GroupedSource implements Source {
     return learner.copy(cluster, question);
   }
 
-  /** The same learners with connections of their own, so that a snapshot outlasts a failed round. */
+  /** Returns a source for the same learners with separate connections, so that a snapshot survives a failed round. */
   fork(): GroupedSource {
     const fork = new GroupedSource(this.#first.open, this.#others);
     [fork.#byGroup, fork.#placements] = [this.#byGroup, this.#placements];
@@ -122,10 +128,10 @@ export class GroupedSource implements Source {
     return open && this.#connect(open);
   }
 
-  /** The names of the stores that the first learner does not hold, by their groups. */
+  /** Returns the names of the stores that are not in the first learner's group, by group. */
   async #storesElsewhere(cluster: string, first: Listing): Promise<Map<string, string[]>> {
     const byGroup = new Map<string, string[]>();
-    // A cluster without groups is backed up even while its list of stores is damaged.
+    // Without groups, skip the list of stores, so that the backup keeps working even if that list is damaged.
     if (first.group === DEFAULT_GROUP && first.placements.length === 0) return byGroup;
     const applied = first.logs.find(({ log }) => log === STORES_LOG)?.applied ?? 0;
     if (this.#stores?.applied !== applied) this.#stores = { applied, list: await this.#first.learner.stores(cluster) };

@@ -1,4 +1,4 @@
-/** A learner, reached as synodctl reaches it. */
+/** The backup's gRPC client for one learner. It connects in the same way as synodctl. */
 import { SynodError } from '../../shared/base/errors.ts';
 import { RESERVED_LOG_PREFIX } from '../../shared/base/limits.ts';
 import { DEFAULT_TIMING } from '../../shared/base/timing.ts';
@@ -18,7 +18,7 @@ import type { CatchUpResponse } from '../../shared/wire/gen/synod/v1/learner_ser
 import type { Learner, Listing, Question } from './learner.ts';
 
 const CALL = { timeoutMs: DEFAULT_TIMING.callMs };
-/** The checks of readiness without which what a learner lists may be old. */
+/** The readiness checks that a learner must pass. If one fails, its list of logs may be stale. */
 const CURRENT: readonly string[] = ['acceptors', 'lag', 'copies'];
 
 export class GrpcLearner implements Learner {
@@ -35,7 +35,8 @@ export class GrpcLearner implements Learner {
   async cluster(): Promise<string> {
     const { header } = await this.#connection.unary(service.status, { header: clientHeader() }, CALL);
     const cluster = header?.cluster ?? '';
-    // No log has this name. Whoever may take copies hears that, and all others are refused.
+    // Test the permission for CatchUp by copying a log that does not exist. An authorized caller gets NOT_FOUND, and
+    // any other PERMISSION_DENIED.
     const copy = this.copy(cluster, { log: `${RESERVED_LOG_PREFIX}backup`, from: 0, layout: 0, whole: false });
     await copy.parts
       .next()
@@ -63,7 +64,8 @@ export class GrpcLearner implements Learner {
       more = page.more;
     }
     const placements = members?.placements ?? [];
-    // If a move has ended between these calls, the pages lack a store that the placements still give to this learner.
+    // Check that the list of members did not change meanwhile. If a move ended during the listing, the pages would lack
+    // a store that `placements` still assigns to this learner.
     const after = placements.length === 0 ? status : await this.#connection.unary(service.status, { header }, CALL);
     if (after.members?.number !== members?.number)
       throw new SynodError('UNAVAILABLE', `the list of members changed while ${this.address} listed its logs`);
@@ -82,12 +84,13 @@ export class GrpcLearner implements Learner {
     return (await asked.catch(unlessNotFound)) === undefined;
   }
 
-  /** It has no time limit: the pings of the connection notice a learner that is gone. */
+  /** Starts a CatchUp stream. It has no deadline, because the connection's pings detect a dead learner. */
   copy(cluster: string, question: Question): Copy {
     const connection = this.#connection;
     if (connection.isClosed) throw new SynodError('CANCELLED', `the connection to ${this.address} is closed`);
     const stream = connection.serverStream(service.catchUp, { header: clientHeader(cluster), ...question });
-    // Errors reach whoever reads the stream. After the last part nobody does, and they would end the process.
+    // Errors normally reach the stream's reader. After the last part there is none, and an unhandled error event would
+    // end the process.
     stream.on('error', () => undefined);
     const copy: Copy = {
       from: this.address,

@@ -1,4 +1,4 @@
-/** What the follower asks of a learner. Failures are SynodErrors. */
+/** The interface through which the backup reads from learners. All failures are SynodErrors. */
 import { createHash } from 'node:crypto';
 import { SynodError } from '../../shared/base/errors.ts';
 import type { Frame } from '../../shared/backup/file.ts';
@@ -13,7 +13,7 @@ export type Question = Omit<CatchUpRequest, 'header'>;
 
 export interface Listing {
   readonly logs: readonly Pick<LearnerLog, 'log' | 'first' | 'applied'>[];
-  /** Why another learner may have more of some log. */
+  /** Set if a log is stopped, damaged or stalled at this learner, so that another learner may be further ahead. */
   readonly doubt: string | undefined;
   /** The group of the learner. It lists only the stores that `placements` gives to this group. */
   readonly group: string;
@@ -23,14 +23,14 @@ export interface Listing {
 /** Where logs come from: one learner, or one of each group. */
 export interface Source {
   readonly address: string;
-  /** The id of its cluster. Rejects with PERMISSION_DENIED unless the caller may take copies. */
+  /** Returns the cluster's id. Rejects with PERMISSION_DENIED unless the caller may copy logs. */
   cluster(): Promise<string>;
-  /** Rejects if the learner is of another cluster, hears no quorum, or is catching up. */
+  /** Lists the logs. Rejects if the learner belongs to another cluster, is cut off from a quorum, or is catching up. */
   list(cluster: string): Promise<Listing>;
   /** Whether a quorum of acceptors says that the log was ended. */
   isEnded(cluster: string, log: string): Promise<boolean>;
   copy(cluster: string, question: Question): Copy;
-  /** Ends the calls that are under way, too. */
+  /** Closes the connections, and cancels the calls in progress. */
   close(): void;
 }
 
@@ -40,8 +40,8 @@ export interface Learner extends Source {
 }
 
 /**
- * The frames of a copy, whose sum is checked. Batches end at the slot `to`, if one is given. There are none if the log
- * was ended since it was listed.
+ * Copies one log from a learner, verifies the copy's checksum, and yields it as frames for a backup file. Batches are
+ * cut off at slot `to`. Yields nothing if the log was ended after it was listed.
  */
 export async function* framesOf(
   learner: Source,

@@ -1,4 +1,4 @@
-/** The follower that writes a backup, as a program: `synod backup --help`. */
+/** The backup as a program: `synod backup --help`. */
 import { SynodError } from '../../shared/base/errors.ts';
 import { openTarget } from '../../shared/backup/target.ts';
 import { configure, runMain } from '../../shared/host/main.ts';
@@ -26,7 +26,7 @@ runMain(async () => {
   for (const warning of warnings) log.warn({}, warning);
   log.info({ settings: shown }, 'starting');
   const isFlag = (key: string): boolean => shown[key]?.includes('(--') === true;
-  // As with synodctl, the flag --port-base wins over the variable of the endpoints.
+  // As in synodctl, an explicit --port-base flag overrides endpoints that come from the environment.
   const named = isFlag('port.base') && !isFlag('endpoints') ? undefined : config.endpoints;
   const where = named === undefined ? { portBase: String(config['port.base']) } : { endpoints: named };
   const files = { tlsCa: config['tls.ca'], tlsCert: config['tls.cert'], tlsKey: config['tls.key'] };
@@ -45,7 +45,8 @@ runMain(async () => {
     return addresses.map((address) => () => new GrpcLearner(address, tls));
   };
   const target = await openTarget(config.to, { keyFile: config['key.file'] }).catch(async (error: unknown) => {
-    // A backup whose key cannot be read never gets to report, and the cluster must miss it all the same.
+    // Before failing, record in the cluster that a backup is expected. Otherwise a backup with an unreadable key would
+    // never report, and nobody would be alerted.
     await findAll()
       .then((learners) => expectBackup(learners, ''))
       .catch(() => undefined);

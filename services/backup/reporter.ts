@@ -1,4 +1,7 @@
-/** Tells the learners how far the backup reaches, and why it fails. `synodctl status` and the metrics have it from them. */
+/**
+ * Reports the backup's restorable range and its errors to the learners, which show them in `synodctl status` and their
+ * metrics.
+ */
 import type { Clock } from '../../shared/base/clock.ts';
 import { messageOf, SynodError } from '../../shared/base/errors.ts';
 import type { Log } from '../../shared/base/log.ts';
@@ -10,7 +13,7 @@ import type { Follower } from './follower.ts';
 
 export interface ReporterPorts {
   readonly follower: Pick<Follower, 'cluster' | 'restorableAt' | 'counts' | 'failure' | 'survey'>;
-  /** The folder or the URL of the backup. */
+  /** The directory or URL of the backup. */
   readonly where: string;
   /** Sends a report to all learners. */
   readonly send: (report: BackupReport) => Promise<void>;
@@ -22,11 +25,17 @@ export interface ReporterPorts {
 }
 
 const REPORT_MS = 5_000;
-/** How often the reporter looks for news, which it reports without waiting for REPORT_MS. */
+/**
+ * How often the follower's state is polled, in milliseconds. A change is reported at once, without waiting for
+ * `REPORT_MS`.
+ */
 const POLL_MS = 250;
-/** To list a large backup in S3 takes hundreds of requests, so listings take at most this part of the time … */
+/**
+ * Surveys (listings of the backup's files) take at most this fraction of the time, because a large backup in S3 needs
+ * hundreds of requests.
+ */
 const SURVEY_PART = 0.02;
-/** Two surveys are never further apart than this. */
+/** Maximum time between two surveys, in milliseconds. */
 export const SURVEY_MS_MAX = 10 * 60_000;
 
 interface Survey {
@@ -35,9 +44,9 @@ interface Survey {
   readonly state: string;
   readonly bytes: number;
   readonly missing: string;
-  /** Brought up to date at each report. */
+  /** The restorable time ranges. Each report extends the last one to the newest segment. */
   readonly spans: RestorableSpan[];
-  /** Whether new segments add points. After a lost file they do not. */
+  /** Whether new segments extend `spans`. After a file is lost, they do not until the next snapshot. */
   readonly isOpen: boolean;
 }
 
@@ -58,7 +67,7 @@ export class Reporter {
         stop.abort();
       });
     } catch (error) {
-      // A report that is still on its way must not replace the last one.
+      // Wait for any report in flight, so that it cannot overwrite the final one.
       await reporting;
       await this.report(`synod backup has ended: ${messageOf(error)}`);
       throw error;
@@ -77,19 +86,25 @@ export class Reporter {
     }
   }
 
-  /** Changes whenever the follower does anything but add a segment. */
+  /**
+   * A fingerprint of the follower's state. It changes on every event except a new segment, and a change triggers a new
+   * survey and report.
+   */
   get #state(): string {
     const { cluster, counts, failure } = this.#ports.follower;
     return [cluster, counts.snapshots, counts.lost, counts.removed, failure === undefined].join();
   }
 
-  /** `ending`: why the process is about to end. If the learners cannot be told, that is logged. */
+  /**
+   * Sends one report, and logs a warning if that fails. `ending` is the error with which the process is about to exit.
+   */
   async report(ending?: string): Promise<void> {
     const { follower, send, expect } = this.#ports;
     const hasTarget = follower.cluster !== undefined;
     const unlisted = hasTarget ? await this.#refreshSurvey() : undefined;
     const failure = ending ?? follower.failure ?? unlisted;
-    // A follower that is still starting knows less than the last report of the one before it.
+    // Send nothing while the follower is still starting without errors. Its empty report would replace the previous
+    // process's, which says more.
     const sent = hasTarget || failure !== undefined ? send(this.#reportOf(failure ?? '')) : undefined;
     await Promise.all([sent?.catch(this.#warn), expect().catch(this.#warn)]);
   }
@@ -111,7 +126,7 @@ export class Reporter {
     return { target: where, ageMs, bytes, spans, failure, missing };
   }
 
-  /** Lists the backup if that is due. Returns why it cannot be listed, if so. */
+  /** Lists the backup's files if a survey is due. Returns the error message if that fails. */
   async #refreshSurvey(): Promise<string | undefined> {
     const { follower, clock } = this.#ports;
     const [state, began] = [this.#state, clock.now()];
@@ -130,7 +145,7 @@ export class Reporter {
       return undefined;
     } catch (error) {
       if (!(error instanceof SynodError)) throw error;
-      // If the whole backup is gone, the spans of the last listing are no longer true.
+      // If the whole backup is gone, stop reporting the ranges from the last survey.
       if (isLost(error)) this.#survey = undefined;
       return error.message;
     }

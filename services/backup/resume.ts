@@ -1,4 +1,7 @@
-/** Where a follower goes on. It keeps nothing but the backup itself, so any crash is like a restart. */
+/**
+ * Works out where a starting follower continues. The backup itself is its only state, so a crash needs no special
+ * recovery.
+ */
 import { SynodError } from '../../shared/base/errors.ts';
 import { pointsOf, readCatalog } from '../../shared/backup/catalog.ts';
 import type { Catalog, Chain, Segment } from '../../shared/backup/catalog.ts';
@@ -8,24 +11,27 @@ import { readLabel, writeLabel } from '../../shared/backup/label.ts';
 import type { Label } from '../../shared/backup/label.ts';
 import type { Target } from '../../shared/backup/target.ts';
 
-/** What a backup has so far. */
+/** How far the backup has got. */
 export interface Position {
-  /** Of the last segment. */
+  /** The number of the last segment. */
   number: number;
-  /** By log: it has the slots below these. Undefined: the next segment is a gap. */
+  /** For each log, the first slot that the backup lacks. If undefined, the next segment must be a gap. */
   ends: Map<string, number> | undefined;
-  /** The last snapshot that leads to the last segment, and the weight of the segments since. */
+  /**
+   * The newest snapshot from which the last segment can be restored. `weight` is the cost of replaying the segments
+   * since, in bytes.
+   */
   base: { readonly name: string; readonly time: number; readonly bytes: number; weight: number } | undefined;
-  /** Of the newest point that can be restored. Milliseconds since 1970. */
+  /** The time of the newest restorable point, in milliseconds since 1970. */
   restorableAt: number | undefined;
 }
 
-/** To fetch a file takes about as long as to replay so many bytes. */
+/** The fixed cost of one segment in a restore: fetching a file takes about as long as replaying this many bytes. */
 export const FILE_WEIGHT = 64 * 1024;
 
 /**
- * Makes the target this writer's. Throws FAILED_PRECONDITION if it has the backup of another cluster. `makeRoom` is
- * called if the disk is too full even for the label.
+ * Claims the target by writing this writer's id into its label. Throws FAILED_PRECONDITION if the target holds another
+ * cluster's backup. `makeRoom` is called if the disk is too full even for the label.
  */
 export async function claim(
   target: Target,
@@ -38,8 +44,8 @@ export async function claim(
       'FAILED_PRECONDITION',
       `${target.where} holds the backup of cluster ${found.cluster}, and this is cluster ${cluster}. Give each cluster a place of its own, also one that was restored from here`,
     );
-  // Before the list, which may take a minute. A follower that went on meanwhile would write points with higher numbers,
-  // and earlier times, than the next one of this follower.
+  // Write the label before listing the files, which may take a minute, so that a previous follower stops now. Otherwise
+  // it could write segments with higher numbers but earlier times than this follower's next one.
   await writeLabel(target, { cluster, writer, first: found?.first ?? 1 }).catch(async (error: unknown) => {
     if (!isFull(error) || found === undefined) throw error;
     await makeRoom();
@@ -48,7 +54,7 @@ export async function claim(
   return readCatalog(target);
 }
 
-/** `onLost` hears of files that are missing or damaged. */
+/** Derives the position from the backup's files. `onLost` is called for each missing or damaged one. */
 export async function resume(catalog: Catalog, onLost: (what: string) => void): Promise<Position> {
   for (const what of catalog.missing) onLost(what);
   const { first } = catalog;
@@ -70,7 +76,7 @@ export async function resume(catalog: Catalog, onLost: (what: string) => void): 
   };
 }
 
-/** Undefined if there is no backup. */
+/** Returns the cluster and first segment number of the backup in the target; undefined if there is none. */
 async function ownerOf(target: Target): Promise<Omit<Label, 'writer'> | undefined> {
   try {
     return (await readLabel(target).catch(unlessLost)) ?? (await readCatalog(target));

@@ -1,4 +1,4 @@
-/** Removes the files that no point of the time to keep needs. */
+/** Retention: deletes the files that are not needed to restore any point within the `keep` period. */
 import { AWAY_MS, numberOf, readCatalog, snapshotName } from '../../shared/backup/catalog.ts';
 import type { Base, Catalog } from '../../shared/backup/catalog.ts';
 import { isFull, isLost, readFile } from '../../shared/backup/file.ts';
@@ -8,14 +8,19 @@ import type { Target } from '../../shared/backup/target.ts';
 
 export interface Pruning {
   readonly keepMs: number;
-  /** The number of a snapshot that is written, and still waits for the segment that completes it. */
+  /**
+   * The number of a snapshot that is written but not yet completed by a segment. It must not be deleted as abandoned.
+   */
   readonly pending: number | undefined;
-  /** Called for a snapshot that cannot take the place of older files, because it or one of its segments is damaged. */
+  /** Called if a snapshot, or a segment that it needs, is damaged. That snapshot then cannot replace older files. */
   readonly onDamaged: (snapshot: string, cause: string) => void;
   readonly signal: AbortSignal;
 }
 
-/** Returns how many files were removed. A point is given up only for a later snapshot that was just read and found sound. */
+/**
+ * Deletes expired files, and returns their number. Old files are deleted only after a later snapshot has just been read
+ * and verified.
+ */
 export async function prune(target: Target, pruning: Pruning): Promise<number> {
   const catalog = await readCatalog(target);
   const names = (await target.list()).map(({ name }) => name);
@@ -31,7 +36,8 @@ export async function prune(target: Target, pruning: Pruning): Promise<number> {
     const moveLabel = async (): Promise<void> => {
       if (base.number > catalog.first) await writeLabel(target, { ...(await readLabel(target)), first: base.number });
     };
-    // The label changes first, so that no reader reports the files as missing. On a full disk it can change only last.
+    // Update the label first, so that no reader reports the deleted files as missing. On a full disk, deleting must
+    // come first.
     await moveLabel().then(
       () => remove(old),
       (error: unknown) => {
@@ -44,7 +50,10 @@ export async function prune(target: Target, pruning: Pruning): Promise<number> {
   return abandoned.length;
 }
 
-/** A crash or a full disk can leave a snapshot that no segment completes. It restores nothing, and takes the room of the next one. */
+/**
+ * Returns the snapshots that no segment completes, as a crash or a full disk can leave. They cannot be restored, and
+ * take space that the next snapshot needs.
+ */
 function abandonedSnapshots(
   { chains, first }: Catalog,
   names: readonly string[],
@@ -58,8 +67,8 @@ function abandonedSnapshots(
 }
 
 /**
- * The bases that are at least `keepMs` old, the newest first. Only time in which the follower ran counts. So neither a
- * long absence nor a clock that jumps costs the older points.
+ * Yields the bases that are at least `keepMs` old, newest first. Only time during which the follower ran counts as age,
+ * so that neither long downtime nor a clock jump expires the older points.
  */
 function* expiredBases({ chains }: Catalog, keepMs: number): Generator<Base> {
   const bases = new Map(chains.flatMap((chain) => chain.bases).map((base) => [base.point, base]));
@@ -73,7 +82,7 @@ function* expiredBases({ chains }: Catalog, keepMs: number): Generator<Base> {
   }
 }
 
-/** Reads the snapshot and the segments that complete it. Also returns false if it is interrupted. */
+/** Verifies a snapshot and the segments that complete it. Returns false if one is damaged, or if `signal` aborts. */
 async function isSound(catalog: Catalog, base: Base, { onDamaged, signal }: Pruning): Promise<boolean> {
   try {
     for (const { name } of [base, ...routeIn(catalog, base, base.point).segments])

@@ -12,7 +12,7 @@ export interface Learners {
   readonly tls: TlsFiles | undefined;
 }
 
-/** Tells all learners. One that hears it is enough, so this rejects only if none does. */
+/** Sends the report to all learners. Rejects only if none of them accepts it. */
 export async function sendReport(learners: Learners, cluster: string, report: BackupReport): Promise<void> {
   const request = { header: clientHeader(cluster), report };
   const calls = learners.addresses.map((address) =>
@@ -22,7 +22,7 @@ export async function sendReport(learners: Learners, cluster: string, report: Ba
   if (results.every(({ status }) => status === 'rejected')) await calls[0];
 }
 
-/** Records in the cluster that it is meant to have a backup, unless that is known already. Asks the learners in turn. */
+/** Records in the cluster that it should have a backup, unless that is already recorded. Tries the learners in turn. */
 export async function expectBackup(learners: Learners, cluster: string): Promise<void> {
   const request = { header: clientHeader(cluster), machine: 'stores' };
   const question = { ...request, question: encodeJson({}), linearizable: false };

@@ -15,15 +15,18 @@ import type { Source } from './learner.ts';
 
 export interface Snapshot {
   readonly number: number;
-  /** By log: it has the slots below these. */
+  /** For each log, the first slot that the snapshot does not include. */
   readonly ends: Map<string, number>;
-  /** Of the stores, by their logs. */
+  /** The revision of each store, keyed by its log. */
   readonly revisions: Map<string, number>;
-  /** Of its rows. */
+  /** The total size of the snapshot's rows. */
   bytes: number;
 }
 
-/** `after`: the segment that was just written, and where all logs end in it. */
+/**
+ * Copies the full state of every log from a learner into a snapshot file. `after` is the segment that was just written,
+ * with the end of each log in it.
+ */
 export async function takeSnapshot(
   target: Target,
   learner: Source,
@@ -45,7 +48,8 @@ export async function takeSnapshot(
 
 function note(snapshot: Snapshot, log: string, { $case, value }: Frame): void {
   if ($case === 'header') {
-    // A learner gives only entries of a log whose state the others do not share (R11).
+    // A learner refuses to send rows, and sends entries instead, if its state of the log differs from the other
+    // learners' (R11).
     if (value.layout === 0) throw new SynodError('UNAVAILABLE', `the learner gives no rows of log "${log}"`);
     snapshot.ends.set(log, value.to);
     if (isStoreLog(log)) snapshot.revisions.set(log, 1);

@@ -1,4 +1,4 @@
-/** The settings of `synod node` itself. Those of its members are in their directories. */
+/** The settings of `synod node` itself. Each member's settings are in that member's directory. */
 import { basename, resolve } from 'node:path';
 import * as z from 'zod';
 import { MEMORY_BYTES_MIN } from '../../shared/host/settings.ts';
@@ -8,7 +8,7 @@ import { optional, setting, size, text } from '../../shared/process/config/value
 /** A member's directory, as `synodctl init` makes it. */
 export interface MemberFolder {
   readonly role: RoleProgram['role'];
-  /** `acceptor-1` */
+  /** The directory's base name, such as `acceptor-1`. */
   readonly name: string;
   readonly path: string;
 }
@@ -18,7 +18,7 @@ export const nodeSettings = z.object({
     'DIR,…',
     {
       describe:
-        'the directories of its members, from synodctl init, such as acceptor-1,proposer-1,learner-1; the settings of each are in DIR/member.env, and in DIR.env, which wins',
+        'the directories that synodctl init made for the members to run, such as acceptor-1,proposer-1,learner-1; each member reads its settings from DIR/member.env, and DIR.env overrides them',
     },
     (given) => {
       const value: MemberFolder[] = [];
@@ -38,14 +38,14 @@ export const nodeSettings = z.object({
   data: optional(
     text({
       describe:
-        "the directory above the members' data directories, such as DIR/acceptor-1; a member's own setting wins",
+        "the parent of the members' data directories, such as DIR/acceptor-1; a member's own data setting overrides it",
       form: 'DIR',
     }),
   ),
   memory: optional(
     size({
       describe:
-        'the memory budget of the process (default: half of the heap or of the container); members with a setting of their own get that much of it, and the others divide the rest, the learner with a double share',
+        'the memory budget of the process (default: half of the heap or of the container); a member with its own memory setting gets that amount, and the others share the rest, with a double share for the learner',
       min: MEMORY_BYTES_MIN,
     }),
   ),

@@ -1,4 +1,4 @@
-/** The members of one machine as one program: `synod node --help`. */
+/** Runs all members of one machine in one process: `synod node --help`. */
 import { configure, runRoles } from '../../shared/host/main.ts';
 import { defaultMemoryBytes } from '../../shared/process/heap.ts';
 import { nodeSettings } from './config.ts';

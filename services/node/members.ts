@@ -1,4 +1,4 @@
-/** The members of a node, each with the configuration that it would have as a process in its own directory. */
+/** Loads the settings of each member of a node, exactly as if it ran as its own process in its directory. */
 import { existsSync, readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { parseEnv } from 'node:util';
@@ -16,13 +16,22 @@ import type { MemberFolder, NodeConfig } from './config.ts';
 
 type Variables = LoadOptions['env'];
 
-/** In the order of a stop: the proposer hands its logs over, and the learner answers, while the acceptor still votes. */
+/**
+ * The roles in shutdown order. The acceptor is last, because the proposer needs its votes to hand over its logs, and
+ * the learner to finish its requests.
+ */
 const PROGRAMS: readonly RoleProgram[] = [proposerProgram, learnerProgram, acceptorProgram];
 
-/** These mean something else to a member. */
+/**
+ * The environment variables of the node's own settings. They are not passed on, because a member would read them as its
+ * own.
+ */
 const OF_THE_NODE = ['config', ...Object.keys(nodeSettings.shape)].map(envOf);
 
-/** `env` has settings for all members, where their files have none. Throws INVALID_ARGUMENT with the faults of all. */
+/**
+ * Loads the settings of all members. `env` supplies defaults, which each member's files override. Throws one
+ * INVALID_ARGUMENT that lists the errors of all members.
+ */
 export function membersOf({ members, data }: NodeConfig, env: Variables): ConfiguredRole[] {
   const shared = Object.fromEntries(Object.entries(env).filter(([name]) => !OF_THE_NODE.includes(name)));
   const faults: string[] = [];
@@ -50,7 +59,7 @@ function configuredIn({ name, path }: MemberFolder, program: RoleProgram, preset
     ...(existsSync(`${path}.env`) && variablesIn(`${path}.env`)),
   };
   const options = { name, summary: program.summary, argv: [], env: { ...presets, ...own }, folder: path };
-  // Without arguments, nobody asks for help.
+  // The cast is safe: with an empty `argv`, `loadConfig` never returns help text.
   const loaded = loadConfig(program.settings, options) as Omit<ConfiguredRole, 'program'>;
   const unused = Object.keys(own)
     .filter((variable) => !variable.startsWith('SYNOD_') && adviceOnEtcdSetting(variable) === undefined)
@@ -66,7 +75,7 @@ function variablesIn(file: string): Variables {
   }
 }
 
-/** The last words of the process say which member has ended it. */
+/** Prefixes a role's fatal errors with the member's name, to show which member ended the process. */
 function named(program: RoleProgram, name: string): RoleProgram {
   return {
     ...program,

@@ -1,4 +1,7 @@
-/** What a role would take for itself in a process of its own is divided among the members of a node (R14). */
+/**
+ * Divides the process's memory budget, heap and file descriptors among the members of a node (R14). Each role would
+ * otherwise assume that it has them to itself.
+ */
 import { SynodError } from '../../shared/base/errors.ts';
 import type { ConfiguredRole } from '../../shared/host/main.ts';
 import { MEMORY_BYTES_MIN } from '../../shared/host/settings.ts';
@@ -8,15 +11,21 @@ import { connectionsMaxOf } from '../../shared/rpc/descriptors.ts';
 import { logsMaxOf } from '../acceptor/config.ts';
 import type { AcceptorConfig } from '../acceptor/config.ts';
 
-/** The learner has the state, and the clients of stores. */
+/**
+ * Shares of the memory budget. The learner gets double, because it holds the state and serves the clients of stores.
+ */
 const WEIGHTS = { acceptor: 1, proposer: 1, learner: 2 } as const;
 const MIB = 1024 ** 2;
 
-/** The members, with their shares of the memory budget, the heap and the file descriptors. Throws INVALID_ARGUMENT. */
+/**
+ * Returns the members with their settings limited to their shares. Throws INVALID_ARGUMENT if the memory budget is too
+ * small.
+ */
 export function withShares(members: readonly ConfiguredRole[], memoryBytes: number): ConfiguredRole[] {
   const bytesOf = divide(members, memoryBytes);
   const connections = Math.ceil(connectionsMaxOf(Infinity) / members.length);
-  // Each log takes heap at the acceptor, and as much again at the learner.
+  // A log takes as much heap at the learner as at the acceptor, so with both in one process, derive `logs.max` from
+  // half the heap.
   const heapBytes = heapLimit() / (members.some(({ program }) => program.role === 'learner') ? 2 : 1);
   return members.map((member) => {
     const { program, config, shown } = member;

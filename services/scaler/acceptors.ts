@@ -1,4 +1,4 @@
-/** What the scaler asks of the acceptors, as an operator. */
+/** The scaler's gRPC client for the acceptors. It calls them with an operator's rights. */
 import { messageOf, SynodError } from '../../shared/base/errors.ts';
 import { CALL_MS } from '../../shared/reconfiguration/peer.ts';
 import type { Configuration } from '../../shared/membership/configuration.ts';
@@ -17,17 +17,21 @@ import { Needed } from '../../shared/wire/gen/synod/v1/members.ts';
 import { addressOf, hasQuorum, isPodOf, unreachableIn } from './order.ts';
 import type { Pods, Step, View } from './order.ts';
 
-/** An acceptor asks the others before it answers. Milliseconds. */
+/** Timeout of a query, in milliseconds. It allows for the acceptor calling all the others before it responds. */
 const ASK_MS = 3 * CALL_MS.exchange;
 const CHANGE_MS = 2 * CALL_MS.reserve;
-/** No name is cached for so long. Whoever has not found an acceptor by then has a fault of its own, and holds no pod back. Milliseconds. */
+/**
+ * After this many milliseconds of uptime, an acceptor whose only failing check is `found` counts as ready. No DNS entry
+ * is cached that long, so a member that still has not found it has a problem of its own, which must not block pods from
+ * stopping.
+ */
 const FOUND_MS = 120_000;
 
 export class Acceptors {
   readonly #header: Header;
   readonly #options: ConnectOptions;
   readonly #connect: typeof connect;
-  /** The member whose view was taken last. */
+  /** The connection to the acceptor that supplied the last view. */
   #asked: Connection | undefined;
 
   constructor(cluster: string, options: ConnectOptions, connectTo = connect) {
@@ -37,8 +41,8 @@ export class Acceptors {
   }
 
   /**
-   * The view of the first member that sees a quorum, or else of the first that answers. Rejects with UNAVAILABLE if none does.
-   * `asksEach`: each member is also asked whether it is ready.
+   * Fetches the cluster's state from the first member that sees a quorum, or else from the first that responds. Rejects
+   * with UNAVAILABLE if none does. With `asksEach`, also asks each member whether it is ready.
    */
   async look(pods: Pods, asksEach = false): Promise<View> {
     const count = Math.min(Math.max(pods.replicas, ACCEPTORS_MIN), ACCEPTORS_MAX);
@@ -50,7 +54,7 @@ export class Acceptors {
       const connection = address === last?.address ? last : this.#connect(address, this.#options);
       try {
         const view = await this.#viewOf(connection);
-        // A member that sees no quorum may be the only one that is partitioned.
+        // Keep looking if this member sees no quorum, because it may be the only one that is partitioned.
         if (best === undefined || hasQuorum(view)) {
           best?.connection.close();
           best = { connection, view };
@@ -59,7 +63,7 @@ export class Acceptors {
       } catch (error) {
         failures.push(`${address}: ${messageOf(error)}`);
       }
-      // A new connection looks the name up again.
+      // Close unused connections, so that the next round resolves the pod's name again.
       if (connection !== best?.connection) connection.close();
     }
     this.#asked = best?.connection;
@@ -68,18 +72,22 @@ export class Acceptors {
     return asksEach ? { ...best.view, unready: await this.#unready(pods, best.view) } : best.view;
   }
 
-  /** Resolves once the step is chosen. It is not made if the configuration is another one than in `view` by now. */
+  /**
+   * Plans and proposes the step, and resolves once it is chosen. Rejects with ABORTED if the configuration has changed
+   * since `view` was taken.
+   */
   async change(pods: Pods, view: View, { add, remove, replace = [] }: Step): Promise<Configuration> {
     const [asked, header] = [this.#asked, this.#header];
     if (asked === undefined) throw new SynodError('UNAVAILABLE', 'no member gives the configuration');
     const newcomers = add.map((acceptor) => ({ acceptor, address: addressOf(pods, acceptor) }));
-    // Without an address, a member keeps the one that it has.
+    // An empty address makes a replaced member keep its current one.
     const replaced = replace.map((acceptor) => ({ acceptor, address: '' }));
     const wish = { header, add: newcomers, remove: [...remove], replace: replaced, quorum: '' };
     const { successor } = await asked.unary(Service.plan, wish, { timeoutMs: 2 * ASK_MS });
     if (readConfiguration(successor).previous !== view.present.id)
       throw new SynodError('ABORTED', 'another change came first');
-    // A proposer or learner that depends on the leaving acceptors may be reachable only from them, so one of them makes the change.
+    // When only removing, let a departing acceptor make the change. It checks that no proposer or learner loses its
+    // quorum, and one that depends on the departing acceptors may be reachable only from them.
     const addresses = add.length === 0 ? remove.map((id) => addressOf(pods, id)) : [];
     const leaving = await this.#firstAbleTo(readConfiguration(successor), addresses);
     try {
@@ -92,7 +100,10 @@ export class Acceptors {
     }
   }
 
-  /** Takes members off the list. The acceptors refuse while too few other learners hold what they have trimmed. */
+  /**
+   * Removes members from the list. The acceptors refuse while too few of the remaining learners store the trimmed
+   * values.
+   */
   async remove(members: readonly MemberName[]): Promise<void> {
     if (this.#asked === undefined) throw new SynodError('UNAVAILABLE', 'no member gives the configuration');
     const request = {
@@ -106,7 +117,7 @@ export class Acceptors {
     if (keptBecause !== '') throw new SynodError('UNAVAILABLE', keptBecause);
   }
 
-  /** The first of these members that has all logs, and sees a quorum before and after the change. */
+  /** Connects to the first of these acceptors that has all logs, and sees a quorum both before and after the change. */
   async #firstAbleTo(successor: Configuration, addresses: readonly string[]): Promise<Connection | undefined> {
     for (const address of addresses) {
       const connection = this.#connect(address, this.#options);
@@ -118,7 +129,10 @@ export class Acceptors {
     return undefined;
   }
 
-  /** The network policies let the scaler call only pods. */
+  /**
+   * Returns the ids of the reachable members that are not ready. Only the StatefulSet's pods are asked, because the
+   * network policies let the scaler call nothing else.
+   */
   async #unready(pods: Pods, view: View): Promise<number[]> {
     const unreachable = unreachableIn(view);
     const asked = view.present.members.filter((member) => isPodOf(pods, member) && !unreachable.includes(member));
@@ -139,7 +153,7 @@ export class Acceptors {
       if (process === undefined) return false;
       return process.notReady.length === 0 || (process.failedChecks.join() === 'found' && process.uptimeMs >= FOUND_MS);
     } catch {
-      // The scaler may have its old address, and so may the proposers.
+      // Count an unreachable pod as not ready. If the scaler has a stale address for it, the proposers may too.
       return false;
     } finally {
       connection.close();

@@ -18,12 +18,13 @@ export const scalerSettings = z
     'learners.statefulset': optional(
       text({
         describe:
-          "the names of the learners' StatefulSets, with commas and that of the default group first; learners that are none of their pods are taken off the list of members",
+          "the names of the learners' StatefulSets, separated by commas, with the default group's first; a learner without a pod in any of them is removed from the list of members",
       }),
     ),
     'store.services': optional(
       text({
-        describe: 'give each store the Service PREFIX-NAME, which follows its moves; needs learners.statefulset',
+        describe:
+          'create a Service PREFIX-NAME for each store, and update it when the store moves to another group; needs learners.statefulset',
         form: 'PREFIX',
       }),
     ),
@@ -31,7 +32,7 @@ export const scalerSettings = z
     'replace.after': optional(
       duration({
         describe:
-          'how long the pod of an acceptor waits for a disk on a node that was deleted, until the scaler deletes its claim and replaces it; if not set, the scaler deletes nothing',
+          'delete the volume claim of an acceptor, and replace it, once its pod has waited this long for a disk on a deleted node; if not set, the scaler deletes nothing',
         min: 1_000,
       }),
     ),

@@ -1,4 +1,7 @@
-/** Deletes the claim and the pod of an acceptor whose disk went with its node, so that Kubernetes makes both anew. In doubt, it does nothing. */
+/**
+ * Recovers an acceptor whose local disk was lost with its Kubernetes node, by deleting its PersistentVolumeClaim and
+ * pod so that both are recreated. In any doubt, it deletes nothing.
+ */
 import { messageOf } from '../../shared/base/errors.ts';
 import type { ConfigurationMember } from '../../shared/membership/configuration.ts';
 import type { Clock } from '../../shared/base/clock.ts';
@@ -17,7 +20,7 @@ export interface GonePorts {
 
 interface Watched extends Stranded {
   readonly member: ConfigurationMember;
-  /** Since when every round has seen this pod stranded with this claim. */
+  /** The time since which every round has found this pod stranded with this claim. */
   readonly since: number;
 }
 
@@ -25,9 +28,12 @@ export class GoneNodes {
   readonly #afterMs: number;
   readonly #ports: GonePorts;
   #watched: readonly Watched[] = [];
-  /** The member whose claim was deleted. After a new start, the acceptors replace it by their own `replace.after`. */
+  /**
+   * The member whose claim was deleted, until it is replaced. If the scaler restarts and forgets this, the acceptors
+   * replace the member after their own `replace.after`.
+   */
   #emptied: ConfigurationMember | undefined;
-  /** The last reason in the log for doing nothing. */
+  /** The last logged reason for not acting, so that it is not repeated. */
   #logged: string | undefined;
 
   constructor(afterMs: number, ports: GonePorts) {
@@ -35,7 +41,10 @@ export class GoneNodes {
     this.#ports = ports;
   }
 
-  /** Never rejects. `isBusy`: the scaler has begun a change, or has just let a pod go. */
+  /**
+   * Checks for stranded pods, and deletes the claim of one that has been stranded long enough. Never rejects. `isBusy`
+   * is true if the scaler is making a change, or has just allowed a pod to stop.
+   */
   async round(pods: Pods, view: View, isBusy: boolean): Promise<void> {
     const { api, clock, log } = this.#ports;
     try {
@@ -52,7 +61,7 @@ export class GoneNodes {
         if (this.#isNew(why)) log.warn({ ...fields, why }, 'the node of an acceptor is gone, but its claim is kept');
         return;
       }
-      // Before the call, which may take effect although it fails.
+      // Log and record the deletion first, because the call may take effect even if it fails.
       log.warn(fields, 'the node of an acceptor is gone: the scaler deletes its claim and its pod');
       this.#logged = undefined;
       this.#emptied = member;
@@ -64,12 +73,18 @@ export class GoneNodes {
     }
   }
 
-  /** For a round that has seen nothing: the node may have been back meanwhile, so the wait begins again. */
+  /**
+   * Restarts all waits. Call it when a round could not observe the cluster, because the node may have been back in the
+   * meantime.
+   */
   forget(): void {
     this.#watched = [];
   }
 
-  /** Takes in the standby of a deleted claim at once: the acceptors would wait for a volume that cannot come back. */
+  /**
+   * Returns the step that replaces the member whose claim was deleted, as soon as its new pod responds. Left alone, the
+   * acceptors would keep waiting for a volume that cannot return.
+   */
   nextStep({ present, standings }: View): Step | undefined {
     if (this.#emptied === undefined) return undefined;
     const { acceptor, disk } = this.#emptied;

@@ -1,4 +1,4 @@
-/** How the pod of an acceptor asks the scaler whether it may stop. */
+/** The client with which an acceptor's pod asks the scaler whether it may stop. */
 import { once } from 'node:events';
 import { request } from 'node:http';
 import type { IncomingMessage } from 'node:http';
@@ -13,32 +13,39 @@ import { shakeHands } from '../../shared/rpc/tls/handshake.ts';
 import type { Identities } from '../../shared/rpc/tls/identity.ts';
 import type { Clock } from '../../shared/base/clock.ts';
 
-/** How long questions may fail in a row. Long enough for the scaler's pod to move to another node. Milliseconds. */
+/**
+ * How long requests may keep failing before the pod stops anyway, in milliseconds. It is long enough for the scaler's
+ * pod to move to another node.
+ */
 const UNKNOWN_MS = 30_000;
-/** A failure counts for at most so long: after a question that hung, the scaler still needs its time to restart. Milliseconds. */
+/**
+ * One failed request counts for at most this many milliseconds of `UNKNOWN_MS`. After a request that hung for long, the
+ * scaler still needs time to restart.
+ */
 const FAILURE_MS_MAX = 5_000;
-/** After so long a silence, TCP checks whether the scaler's node is still there. Milliseconds. */
+/** Idle time, in milliseconds, after which TCP keepalive checks whether the scaler's node is still there. */
 const KEEPALIVE_MS = 5_000;
 export const PAUSE_MS = 500;
 
 export interface Asking {
-  /** Of the scaler. */
+  /** The scaler's host and port. */
   readonly host: string;
   readonly port: string;
-  /** Of the acceptor. */
+  /** The id of the acceptor that wants to stop. */
   readonly id: string;
-  /** See `towardsOperator`. */
+  /** Performs the TLS handshake; see `towardsOperator`. */
   readonly secure: (socket: Socket) => Promise<Socket>;
 }
 
 /**
- * For `Asking.secure`: shows the acceptor's certificate, and believes only an operator. Operators can change the acceptors anyway, so any
- * one will do, whatever its host.
+ * Returns a TLS handshake that presents the acceptor's certificate, and accepts only an operator's certificate from the
+ * server. The host name is not checked, because any operator may change the acceptors anyway.
  */
 export function towardsOperator(files: CertificateFiles, identities: Identities): (socket: Socket) => Promise<Socket> {
   let certificates: Certificates | undefined;
   return async (socket) => {
-    // Files that cannot be used, as in the middle of a renewal, fail one question and not the whole wait.
+    // Load the files here, so that unusable ones, as in the middle of a renewal, fail only this request and not the
+    // whole wait.
     certificates ??= new Certificates({ files, use: 'member' });
     const secured = await shakeHands(socket, {
       cert: certificates.own?.cert,
@@ -56,7 +63,10 @@ export function towardsOperator(files: CertificateFiles, identities: Identities)
   };
 }
 
-/** Resolves once the scaler lets the acceptor go, or with the reason why the wait was given up. */
+/**
+ * Polls the scaler. Resolves with undefined once the acceptor may stop, or with the last error after `UNKNOWN_MS`
+ * without a definite answer.
+ */
 export async function waitToStop(asking: Asking, clock: Clock): Promise<string | undefined> {
   for (let failedMs = 0; ;) {
     const began = clock.now();
@@ -69,8 +79,8 @@ export async function waitToStop(asking: Asking, clock: Clock): Promise<string |
 }
 
 /**
- * The answer has no time limit: all pods that wait for a slow scaler would give up together. One that hangs is ended by its liveness probe,
- * which closes the connection.
+ * Sends one request. Only connecting has a timeout: with a timeout on the response, all pods waiting for a slow scaler
+ * would give up together. A hung scaler is killed by its liveness probe, which closes the connection.
  */
 async function ask(asking: Asking, clock: Clock): Promise<{ status: number | undefined; why: string }> {
   const { host, port, id, secure } = asking;
@@ -88,12 +98,12 @@ async function ask(asking: Asking, clock: Clock): Promise<{ status: number | und
     });
     const connection = await connected;
     const sent = request({ host, port, path: `/may-stop/${id}`, method: 'POST', createConnection: () => connection });
-    // A reset during the answer also fails `text`.
+    // Ignore the error event. A reset during the response also makes `text` below reject.
     sent.on('error', () => undefined);
     const [response] = (await once(sent.end(), 'response')) as [IncomingMessage];
     return { status: response.statusCode, why: (await text(response)).trim() };
   } catch (error) {
-    // A SynodError is about the acceptor's own files.
+    // A SynodError concerns the acceptor's own certificate files, so do not blame the scaler.
     return {
       status: undefined,
       why: error instanceof SynodError ? error.message : `the scaler does not answer: ${messageOf(error)}`,

@@ -1,4 +1,7 @@
-/** What the scaler asks of Kubernetes: the StatefulSets, the pods that ask whether they may stop, and the pod and claim of an acceptor whose node is gone. */
+/**
+ * The scaler's calls to the Kubernetes API. It reads StatefulSets and pods, and deletes the pod and claim of an
+ * acceptor whose node is gone.
+ */
 import * as z from 'zod';
 import { messageOf, SynodError } from '../../shared/base/errors.ts';
 import { CORE, OWN, bodyOf, find, isNotFound } from '../../shared/process/kubernetes.ts';
@@ -12,7 +15,7 @@ interface Identity {
   readonly uid: string;
 }
 
-/** A pod that waits for a disk on a node that is gone. */
+/** A pod that cannot be scheduled, because its volume is on a node that no longer exists. */
 export interface Stranded {
   readonly pod: Identity;
   readonly claim: Identity;
@@ -22,7 +25,7 @@ export interface Stranded {
 
 /** The StatefulSet of one group of learners. */
 export interface LearnerSet extends Pods {
-  /** The ordinals of the pods that it asks for. */
+  /** The ordinals of the StatefulSet's desired pods, which are the learners' ids. */
   readonly ids: readonly number[];
   readonly uid: string;
   /** The labels by which it selects its pods. */
@@ -72,12 +75,12 @@ const selector = z.object({
 });
 const volume = z.object({ spec: z.object({ nodeAffinity: z.object({ required: selector.optional() }).optional() }) });
 
-/** The acceptors' StatefulSet. Rejects with UNAVAILABLE. */
+/** Reads the acceptors' StatefulSet. Rejects with UNAVAILABLE. */
 export function readPods(api: Api, name: string): Promise<Pods> {
   return readStatefulSet(api, name, (body) => toPods(name, acceptorSet.parse(body)));
 }
 
-/** Rejects with UNAVAILABLE. */
+/** Reads the StatefulSet of one group of learners. Rejects with UNAVAILABLE. */
 export function readLearnerSet(api: Api, name: string): Promise<LearnerSet> {
   return readStatefulSet(api, name, (body) => {
     const found = learnerSet.parse(body);
@@ -102,7 +105,7 @@ function toPods(name: string, { metadata, spec }: z.output<typeof statefulSet>):
   return { name, service: spec.serviceName, namespace: metadata.namespace, port: grpc.containerPort, replicas };
 }
 
-/** Undefined if there is no pod of this name. */
+/** Reads a pod's IP addresses and whether it is being deleted. Returns undefined if it does not exist. */
 export async function readPod(api: Api, name: string): Promise<Pod | undefined> {
   const found = await find(api, `${CORE}/pods/${name}`, running);
   if (found === undefined) return undefined;
@@ -110,8 +113,8 @@ export async function readPod(api: Api, name: string): Promise<Pod | undefined> 
 }
 
 /**
- * The pod of this name, if it cannot be scheduled, and its claim is bound to a disk of one node, and that node does not exist. A node that
- * is not ready, or partitioned, exists.
+ * Returns the pod and its claim if the pod is unschedulable and its volume is tied to a single node that has been
+ * deleted; otherwise undefined. A node that is merely not ready or partitioned still exists, and does not count.
  */
 export async function readStranded(api: Api, name: string): Promise<Stranded | undefined> {
   const ofPod = await find(api, `${CORE}/pods/${name}`, pod);
@@ -124,7 +127,8 @@ export async function readStranded(api: Api, name: string): Promise<Stranded | u
   const [node, volumeName] = [ofClaim?.metadata.annotations[SELECTED_NODE], ofClaim?.spec.volumeName];
   if (ofClaim === undefined || node === undefined || volumeName === undefined) return undefined;
   if ([ofPod, ofClaim].some(({ metadata }) => metadata.deletionTimestamp !== undefined)) return undefined;
-  // The annotation names the node that the volume was made for. One that can follow its pod may have left that node long ago.
+  // The annotation only names the node for which the volume was provisioned. A network volume may have moved since, so
+  // check its node affinity too.
   const ofVolume = await find(api, `/api/v1/persistentvolumes/${volumeName}`, volume);
   if (ofVolume === undefined || !isOnlyAt(node, ofVolume)) return undefined;
   if ((await find(api, `/api/v1/nodes/${encodeURIComponent(node)}`, z.unknown())) !== undefined) return undefined;
@@ -136,7 +140,10 @@ export async function readStranded(api: Api, name: string): Promise<Stranded | u
   };
 }
 
-/** The claim goes first, or the next pod would wait for it again. The uids spare objects that were made anew under these names. */
+/**
+ * Deletes the claim, then the pod; in the other order, the new pod would wait for the same claim. The uid preconditions
+ * protect objects that were recreated under the same names.
+ */
 export async function deleteStranded(api: Api, stranded: Stranded): Promise<void> {
   const remove = async (kind: string, { name, uid }: Identity): Promise<void> => {
     const answer = await api('DELETE', `${CORE}/${kind}/${name}`, { preconditions: { uid } });
@@ -146,7 +153,10 @@ export async function deleteStranded(api: Api, stranded: Stranded): Promise<void
   await remove('pods', stranded.pod);
 }
 
-/** Any term admits a node, if all its expressions hold. Each driver has a label of its own for the node's name. */
+/**
+ * Whether the volume's node affinity allows only this node. Terms are alternatives, so each must have an expression
+ * that names just this node. The label's key is ignored, because each storage driver uses its own.
+ */
 function isOnlyAt(node: string, { spec }: z.output<typeof volume>): boolean {
   const choices = spec.nodeAffinity?.required?.nodeSelectorTerms ?? [];
   const names = ({ operator, values }: z.output<typeof expression>): boolean =>

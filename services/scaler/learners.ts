@@ -1,4 +1,7 @@
-/** Takes learners off the list of members once their StatefulSet has been scaled down or removed. Until then, acceptors would wait for them as holders. */
+/**
+ * Removes learners from the list of members once their StatefulSet has been scaled down or removed. Until then,
+ * acceptors would keep waiting for them to store values before trimming.
+ */
 import { messageOf } from '../../shared/base/errors.ts';
 import type { Log } from '../../shared/base/log.ts';
 import { groupOf } from '../../shared/membership/groups.ts';
@@ -8,7 +11,7 @@ import type { LearnerSet } from './kubernetes.ts';
 export interface SurplusPorts {
   /** The StatefulSets of all groups. */
   readonly readSets: () => Promise<readonly Pick<LearnerSet, 'ids'>[]>;
-  /** Rejects while the learners that stay do not hold all trimmed values. */
+  /** Removes learners from the list. Rejects while the remaining ones do not store all trimmed values. */
   readonly remove: (learners: readonly MemberName[]) => Promise<void>;
   readonly log: Log;
 }
@@ -22,7 +25,10 @@ export class SurplusLearners {
     this.#ports = ports;
   }
 
-  /** Never rejects. It does nothing while an earlier round is still running. */
+  /**
+   * Removes the listed learners that have no pod. Never rejects, and does nothing while an earlier round is still
+   * running.
+   */
   async round({ members }: ClusterMembers): Promise<void> {
     if (this.#isBusy) return;
     this.#isBusy = true;
@@ -33,14 +39,17 @@ export class SurplusLearners {
     this.#isBusy = false;
   }
 
-  /** Resolves with the refusals. Each group is removed by itself, because the last learners of one that still has stores must stay. */
+  /**
+   * Resolves with the errors of refused removals. Each group is removed separately, because a group that still has
+   * stores cannot lose its last learners, and must not block the others.
+   */
   async #removeSurplus(members: ClusterMembers['members']): Promise<string[]> {
     const { readSets, remove, log } = this.#ports;
     const sets = await readSets();
-    // Scaling to zero stops a cluster or a group, and removes nobody.
+    // Scaling to zero is how a cluster or group is paused, so it removes nobody.
     if (sets.some(({ ids }) => ids.length === 0)) return [];
     const wanted = new Set(sets.flatMap(({ ids }) => ids));
-    // A learner that an operator has added is no pod of a StatefulSet.
+    // Keep pinned learners: an operator added them, and they are not pods of a StatefulSet.
     const surplus = members.filter(({ role, id, isPinned }) => role === 'learner' && !wanted.has(id) && !isPinned);
     const refusals: string[] = [];
     for (const learners of Map.groupBy(surplus, groupOf).values())

@@ -19,7 +19,7 @@ import { StoreQueries } from './store-queries.ts';
 import { StoreServices } from './store-services.ts';
 
 const SUMMARY = 'on Kubernetes, makes the members of the cluster follow the StatefulSets of acceptors and learners.';
-/** Between two rounds. Milliseconds. */
+/** The pause between two rounds, in milliseconds. */
 const ROUND_MS = 2_000;
 
 runMain(async () => {

@@ -1,12 +1,16 @@
 /**
- * `synod may-stop`, the preStop hook of an acceptor's pod: it ends when the scaler lets the acceptor go. The acceptor works meanwhile.
- * Kubernetes shows the last line as an event if the hook fails, and stops the pod in either case.
+ * `synod may-stop`, the preStop hook of an acceptor's pod. It exits once the scaler allows the acceptor to stop, and
+ * the acceptor keeps working until then. If the hook fails, Kubernetes shows its last line as an event, and stops the
+ * pod anyway.
  */
 import { realClock } from '../../shared/process/clock.ts';
 import { Identities } from '../../shared/rpc/tls/identity.ts';
 import { towardsOperator, waitToStop } from './hook.ts';
 
-/** Resolves with the reason why the acceptor has no permission. It reads the acceptor's variables for TLS. */
+/**
+ * Resolves with undefined once the acceptor may stop, or with the reason why no permission was obtained. TLS is set up
+ * from the acceptor's own environment variables.
+ */
 async function wait(env: NodeJS.ProcessEnv): Promise<string | undefined> {
   const { SCALER_HOST: host, SCALER_PORT: port, SYNOD_ID: id, SYNOD_CLUSTER: cluster } = env;
   if (host === undefined || port === undefined || id === undefined || cluster === undefined)

@@ -1,4 +1,7 @@
-/** What the scaler decides, from what Kubernetes wants and where the acceptors stand: the next change, which pods may stop, and whether a claim may go. */
+/**
+ * The scaler's decisions, as pure functions of the StatefulSet and the acceptors' state: the next change of acceptors,
+ * whether a pod may stop, and whether a claim may be deleted.
+ */
 import { setOf } from '../../shared/reconfiguration/peer.ts';
 import { hasBothQuorums, idsOf, positionIn, quorumOf } from '../../shared/membership/configuration.ts';
 import type { Configuration, ConfigurationMember } from '../../shared/membership/configuration.ts';
@@ -8,7 +11,7 @@ import type { QuorumSystem } from '../../shared/paxos/quorum/quorum.ts';
 import { quorumSystem } from '../../shared/paxos/quorum/setting.ts';
 import type { Standing } from '../../shared/wire/codec/succession.ts';
 
-/** The acceptors' StatefulSet. Ordinals begin at 1, and are the ids. */
+/** The acceptors' StatefulSet. Pod ordinals begin at 1, and are the acceptors' ids. */
 export interface Pods {
   readonly name: string;
   readonly service: string;
@@ -19,7 +22,7 @@ export interface Pods {
 
 /** The pod of one acceptor. */
 export interface Pod {
-  /** Its deletion has begun. */
+  /** Whether Kubernetes has begun to delete the pod. */
   readonly isDeleted: boolean;
   readonly ips: readonly string[];
 }
@@ -28,13 +31,16 @@ export interface Pod {
 export interface View {
   readonly present: Configuration;
   readonly previous: Configuration | undefined;
-  /** A successor that has votes, and is not known to be chosen. */
+  /** A next configuration that has a vote, but is not known to be chosen. */
   readonly proposed: Configuration | undefined;
   /** Undefined if the acceptor shows no list of members. */
   readonly members?: ClusterMembers | undefined;
-  /** Of those that answered. */
+  /** The state of each acceptor that responded. */
   readonly standings: readonly Standing[];
-  /** Members that answer the others, and that proposers may not be able to use. Undefined: they were not asked. */
+  /**
+   * The members that respond to other acceptors but are not ready, so that proposers may be unable to use them.
+   * Undefined if readiness was not checked.
+   */
   readonly unready?: readonly number[];
 }
 
@@ -44,36 +50,42 @@ export interface Step {
   readonly replace?: readonly number[];
 }
 
-/** `unknown`: waiting may be of no use, so the pod waits only for a short time. */
+/**
+ * The answer to a pod that wants to stop. With `unknown`, the scaler cannot tell whether waiting helps, so the pod
+ * waits only briefly.
+ */
 export type Verdict = { readonly kind: 'go' } | { readonly kind: 'stay' | 'unknown'; readonly why: string };
 
 export function addressOf({ name, service, port }: Pods, id: number): string {
   return `${name}-${id}.${service}:${port}`;
 }
 
-/** The change that brings the members in line with the pods; undefined if there is none. No pods at all is a cluster that is stopped. */
+/**
+ * Returns the next change that brings the members in line with the StatefulSet, or undefined if none is needed. Zero
+ * replicas means that the cluster is paused, and needs no change.
+ */
 export function nextStep(pods: Pods, { present }: View): Step | undefined {
   if (pods.replicas === 0) return undefined;
   const ids = idsOf(present);
   const remove = leaving(pods, present);
-  // Pods that leave cannot wait long, and a new one may never be scheduled.
+  // Remove first, without waiting to add: terminating pods cannot wait long, and a new pod may never be scheduled.
   if (remove.length > 0 && ids.length - remove.length >= ACCEPTORS_MIN) return { add: [], remove };
   const add = Array.from({ length: wanted(pods) }, (_, at) => at + 1).filter((id) => !ids.includes(id));
   return add.length === 0 ? undefined : { add, remove };
 }
 
-/** What the scaler has set going, and a view may not show yet. */
+/** Actions that the scaler has started, but that a view may not reflect yet. */
 export interface Underway {
-  /** Acceptors that were just let go, and may still answer. */
+  /** Acceptors that were just allowed to stop, and may still be responding. */
   readonly stopping: readonly number[];
-  /** Those of the step in flight. */
+  /** Acceptors that the change in progress adds. */
   readonly adding: readonly number[];
 }
 
 /** Whether the pod of an acceptor may stop now. */
 export function mayStop(id: number, pods: Pods, view: View, { stopping, adding }: Underway): Verdict {
   const { present, previous, standings } = view;
-  // The change may still be chosen, and its quorums would count on this pod.
+  // A change that adds this acceptor may still be chosen, and its quorums would then depend on this pod.
   if (adding.includes(id) || joining(view).includes(id)) return { kind: 'stay', why: 'a change under way adds it' };
   const own = standings.find(({ acceptor }) => acceptor === id);
   const named = [...present.members, ...(previous?.members ?? [])].filter(({ acceptor }) => acceptor === id);
@@ -92,34 +104,40 @@ export function mayStop(id: number, pods: Pods, view: View, { stopping, adding }
   const why = whyNeeded(view, step, [id, ...stopping]);
   if (why !== undefined) return { kind: 'stay', why };
   const { unready = [] } = view;
-  // Two that are not ready must not wait for each other: a new start may be the cure.
+  // Let an acceptor that is itself not ready stop. Two such pods must not block each other, because a restart may be
+  // what fixes them.
   if (unready.includes(id) || whyNeeded(view, step, [id, ...stopping, ...unready]) === undefined) return { kind: 'go' };
   return { kind: 'stay', why: `the others are no quorum without it while acceptor ${unready.join(', ')} is not ready` };
 }
 
-/** Why the step must not begin now; undefined if it may. The acceptors check the rest. */
+/** Returns why the step must not begin now, or undefined if it may. The acceptors make further checks of their own. */
 export function whyNotBegin(view: View, step: Step, stopping: readonly number[]): string | undefined {
   const after = afterStep(view, step);
   if (after === undefined) return undefined;
   if (after.needsAll)
     return `the quorum system ${view.present.quorum} would need all ${after.ids.length} acceptors that stay, so none could be down or be replaced: scale up again, or run synodctl quorum set majority`;
-  // They still answer, so the acceptors would count on them.
+  // The acceptors cannot check this: pods that are about to stop still respond, and would be counted towards the new
+  // quorum.
   const going = stopping.filter((id) => after.ids.includes(id));
   if (going.length === 0 || isQuorumAfter(view, after, going)) return undefined;
   return `acceptor ${going.join(', ')} is about to stop, and the others would be no quorum after the change`;
 }
 
-/** Members at whose address nobody answers, not even a standby. */
+/** Returns the members at whose address nothing responds, not even a standby. */
 export function unreachableIn({ present, standings }: View): ConfigurationMember[] {
   return present.members.filter(({ acceptor }) => !standings.some((standing) => standing.acceptor === acceptor));
 }
 
-/** Why no claim may be deleted now; undefined if one may. `stranded`: unreachable members whose disks are on nodes that are gone. */
+/**
+ * Returns why no claim may be deleted now, or undefined if one may. `stranded` are the unreachable members whose disks
+ * were on deleted nodes.
+ */
 export function whyKeepClaims(pods: Pods, view: View, stranded: readonly ConfigurationMember[]): string | undefined {
   const { present, proposed, standings } = view;
   if (proposed?.previous === present.id || nextStep(pods, view) !== undefined) return 'a change is under way';
-  // So claims go one at a time, also across a restart of the scaler: a member whose claim was deleted is not stranded any more, and
-  // is not well until it is replaced and has all logs.
+  // Require all other members to be healthy. This limits deletions to one at a time, even across a restart of the
+  // scaler: a member whose claim was deleted is no longer stranded, and is not healthy until it is replaced and has all
+  // logs.
   const isWell = ({ disk }: ConfigurationMember): boolean =>
     standings.some((each) => each.disk === disk && each.number === present.number && each.isComplete && each.speaks);
   const unwell = present.members.find((member) => !isWell(member) && !stranded.includes(member));
@@ -127,7 +145,10 @@ export function whyKeepClaims(pods: Pods, view: View, stranded: readonly Configu
   return hasQuorum(view) ? undefined : 'the others are no quorum';
 }
 
-/** Members that run elsewhere are an operator's. The same manifests give pods the same names in every namespace. */
+/**
+ * Whether a member is a pod of this StatefulSet; other members are left to the operator. The namespace must match too,
+ * because the same manifests give pods the same names in every namespace.
+ */
 export function isPodOf({ name, service, namespace }: Pods, { acceptor, address }: ConfigurationMember): boolean {
   const pod = `${name}-${acceptor}.${service}`;
   return [`${pod}:`, `${pod}.${namespace}:`, `${pod}.${namespace}.svc`].some((start) => address.startsWith(start));
@@ -137,7 +158,7 @@ export function hasQuorum(view: View): boolean {
   return isQuorum(view, () => true);
 }
 
-/** Acceptors whose disks the proposed successor brings in. */
+/** Returns the acceptors that the proposed configuration adds, or gives a new disk. */
 function joining({ present, proposed }: View): number[] {
   if (proposed?.previous !== present.id) return [];
   return idsOf({ members: proposed.members.filter((member) => positionIn(present, member) < 0) });
@@ -147,13 +168,15 @@ function wanted({ replicas }: Pods): number {
   return Math.max(replicas, ACCEPTORS_MIN);
 }
 
-/** Members whose pods Kubernetes does not want any more. */
+/** Returns the members whose ordinals exceed the desired number of replicas. */
 function leaving(pods: Pods, { members }: Configuration): number[] {
   const own = members.filter((member) => isPodOf(pods, member));
   return idsOf({ members: own }).filter((id) => id > wanted(pods));
 }
 
-/** Why the cluster cannot do without these acceptors, now or after the step; undefined if it can. */
+/**
+ * Returns why the cluster needs the `absent` acceptors for a quorum, now or after the step; undefined if it does not.
+ */
 function whyNeeded(view: View, step: Step | undefined, absent: readonly number[]): string | undefined {
   if (!isQuorum(view, ({ acceptor, speaks }) => speaks && !absent.includes(acceptor)))
     return 'the others are no quorum without it';
@@ -167,11 +190,14 @@ interface After {
   readonly ids: readonly number[];
   readonly newcomers: readonly number[];
   readonly quorum: QuorumSystem;
-  /** The step leaves so few that a quorum needs every one. The scaler does not make it. */
+  /** True if the step shrinks the cluster so far that a quorum needs every member. The scaler refuses such a step. */
   readonly needsAll: boolean;
 }
 
-/** Undefined if the quorum system does not fit them: the acceptors refuse that step, and say why. */
+/**
+ * Computes the members after a step. Returns undefined if the quorum system does not fit them; the acceptors then
+ * refuse the step with their own error.
+ */
 function afterStep({ present }: View, { add, remove, replace = [] }: Step): After | undefined {
   const ids = [...idsOf(present).filter((id) => !remove.includes(id)), ...add].sort((a, b) => a - b);
   try {
@@ -184,7 +210,10 @@ function afterStep({ present }: View, { add, remove, replace = [] }: Step): Afte
   }
 }
 
-/** Newcomers count, because no step is chosen unless they answer. */
+/**
+ * Whether both quorums would be available after the step without the `absent` acceptors. New members count as
+ * available, because the step cannot be chosen unless they respond.
+ */
 function isQuorumAfter(
   { present, standings }: View,
   { ids, newcomers, quorum }: After,
@@ -195,7 +224,9 @@ function isQuorumAfter(
   return hasBothQuorums(quorum, setOf(ids.flatMap((id, at) => (there.includes(id) ? [at] : []))));
 }
 
-/** Whether the members that answer on their disks, as far as they count, hold both quorums. */
+/**
+ * Whether the members that respond with the expected disk, and satisfy `counts`, form a phase-1 and a phase-2 quorum.
+ */
 function isQuorum({ present, standings }: View, counts: (standing: Standing) => boolean): boolean {
   const positions = present.members.flatMap(({ disk }, position) =>
     standings.some((standing) => standing.disk === disk && counts(standing)) ? [position] : [],

@@ -1,4 +1,7 @@
-/** The scaler's port: probes, and the pods that ask whether they may stop. Only acceptors may ask. */
+/**
+ * The scaler's HTTPS server. It serves the Kubernetes probes, and `POST /may-stop/ID`, which only that acceptor may
+ * call.
+ */
 import { TLSSocket } from 'node:tls';
 import type { TlsOptions } from 'node:tls';
 import { HttpServer } from '../../shared/rpc/http.ts';
@@ -12,7 +15,7 @@ import { knownAt } from '../../shared/rpc/tls/membership.ts';
 import type { Log } from '../../shared/base/log.ts';
 import type { Scaler } from './scaler.ts';
 
-/** `hook.ts` reads these. */
+/** The HTTP status for each verdict. `hook.ts` depends on these numbers. */
 const STATUS = { go: 200, stay: 409, unknown: 503 } as const;
 
 type Served = Pick<Scaler, 'trouble' | 'mayStop'>;
@@ -22,11 +25,11 @@ export interface ScalerTls {
   readonly identities: Identities;
 }
 
-/** A server that does not listen yet. Throws a SynodError if the files cannot be used. */
+/** Creates the server, without listening yet. Throws a SynodError if the certificate files cannot be used. */
 export function serverOf(scaler: Served, { files, identities }: ScalerTls, log: Log): HttpServer {
   const certificates = new Certificates({
     files,
-    // It is both server and client.
+    // Like a member's certificate, the scaler's is used for both serving and calling.
     use: 'member',
     onRenewed: () => {
       server.renew();
@@ -43,10 +46,11 @@ export function serverOf(scaler: Served, { files, identities }: ScalerTls, log: 
     minVersion: 'TLSv1.3',
     ...FULL_HANDSHAKES,
     requestCert: true,
-    // Probes have no certificate.
+    // Accept connections without a client certificate, because probes have none. `whyNot` checks the callers of
+    // /may-stop.
     rejectUnauthorized: false,
   });
-  /** Why this caller may not ask for that acceptor; undefined if it may. */
+  /** Returns why this caller may not ask on behalf of acceptor `id`, or undefined if it may. */
   const whyNot = (socket: TLSSocket, id: number): string | undefined => {
     const known = knownAt(socket, identities);
     if ('unknown' in known) return known.unknown;

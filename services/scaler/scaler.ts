@@ -1,4 +1,7 @@
-/** Looks at the StatefulSet and at the acceptors, again and again. A new start costs it only time. */
+/**
+ * The scaler's control loop. Each round reads the StatefulSet and the acceptors' state, answers the pods that want to
+ * stop, and starts the next change. It stores nothing, so a restart only causes a delay.
+ */
 import { messageOf, SynodError } from '../../shared/base/errors.ts';
 import { idsOf } from '../../shared/membership/configuration.ts';
 import { ACCEPTORS_MAX } from '../../shared/paxos/quorum/quorum.ts';
@@ -13,24 +16,27 @@ import type { StoreServices } from './store-services.ts';
 
 export interface ScalerPorts {
   readonly readPods: () => Promise<Pods>;
-  /** Undefined: there is no pod of this name. */
+  /** Resolves with undefined if there is no pod of this name. */
   readonly readPod: (name: string) => Promise<Pod | undefined>;
   readonly acceptors: Pick<Acceptors, 'look' | 'change'>;
-  /** Undefined: no claim is ever deleted. */
+  /** Handles acceptors whose node was deleted. If it is not provided, no claim is ever deleted. */
   readonly gone?: GoneNodes | undefined;
-  /** Undefined: no learner is ever removed. */
+  /** Removes learners that were scaled away. If it is not provided, none is ever removed. */
   readonly learners?: SurplusLearners | undefined;
-  /** Undefined: stores get no Services. */
+  /** Maintains a Service for each store. If it is not provided, stores get none. */
   readonly services?: StoreServices | undefined;
   readonly clock: Pick<Clock, 'now'>;
   readonly log: Log;
 }
 
-/** How long an acceptor that was let go may still answer. Milliseconds. */
+/**
+ * How long an acceptor counts as stopping after it was allowed to, in milliseconds. It may still respond during that
+ * time.
+ */
 const STOPPING_MS = 10_000;
-/** How long to wait after a change has failed. Milliseconds. */
+/** The delay before retrying a failed change, in milliseconds. */
 const RETRY_MS = 4_000;
-/** How a server on IPv6 shows an address of IPv4. */
+/** The prefix with which an IPv6 socket reports an IPv4 address. */
 const MAPPED = /^::ffff:(?=\d+\.)/;
 
 interface Question {
@@ -43,27 +49,28 @@ interface Question {
 export class Scaler {
   readonly #ports: ScalerPorts;
   readonly #questions = new Set<Question>();
-  /** When acceptors were let go, by id. */
+  /** When each acceptor was allowed to stop, by id. */
   readonly #letGo = new Map<number, number>();
   #changeAt = -Infinity;
-  /** The acceptors that the step in flight adds. */
+  /** The acceptors that the change in progress adds. */
   #adding: readonly number[] = [];
   #trouble: string | undefined = 'the StatefulSet and the acceptors have not been asked yet';
-  /** What the log says of each matter. */
+  /** The last message logged on each topic, so that it is not repeated. */
   readonly #logged = new Map<string, string>();
 
   constructor(ports: ScalerPorts) {
     this.#ports = ports;
   }
 
-  /** Why it cannot read the StatefulSet, or ask any member; undefined if it can. */
+  /** The error of the last round, if it could not read the StatefulSet or reach any member; otherwise undefined. */
   get trouble(): string | undefined {
     return this.#trouble;
   }
 
   /**
-   * The next round answers: an earlier one may not have seen the `kubectl scale` that ends this pod. `left` withdraws the question, so that
-   * the limit on connections also limits the questions (R14). `from` is the caller's IP address.
+   * Queues a pod's request to stop. The next round answers it, because a round already in progress may have missed the
+   * `kubectl scale` that ends this pod. Aborting `left` withdraws the request, so the limit on connections also bounds
+   * this queue (R14). `from` is the caller's IP address.
    */
   mayStop(id: number, left?: AbortSignal, from?: string): Promise<Verdict> {
     return new Promise((resolve) => {
@@ -79,10 +86,11 @@ export class Scaler {
     });
   }
 
-  /** Never rejects. Call it again only after it has ended. */
+  /** Runs one round. Never rejects. Do not call it again until it has resolved. */
   async round(): Promise<void> {
     const questions = [...this.#questions];
-    // The step may be chosen and end after the view was taken.
+    // Capture the change in progress before reading the view. It may finish during the read, and the view would not
+    // show it yet.
     const adding = this.#adding;
     const wasChanging = this.#changeAt === Infinity;
     const { gone } = this.#ports;
@@ -102,10 +110,11 @@ export class Scaler {
         gone?.forget();
         return;
       }
-      // Pods get their answers also while a change takes long.
+      // Do not await the change, so that later rounds keep answering pods while it runs.
       if (!wasChanging) void this.#change(pods, view);
       if (view.members !== undefined) void this.#ports.learners?.round(view.members);
-      // An acceptor that is cut off may have an old list, which would send clients to a group that their store has left.
+      // Update Services only from a view with a quorum. A partitioned acceptor may have an old list, which would send
+      // clients to a group that their store has left.
       if (view.members !== undefined && hasQuorum(view)) void this.#ports.services?.round(view.members);
       await gone?.round(pods, view, wasChanging || this.#stopping().length > 0);
     } catch (error) {
@@ -125,8 +134,9 @@ export class Scaler {
   }
 
   /**
-   * Anybody can ask, and an acceptor that was let go holds up other pods and changes. So a question counts only if the pod is being
-   * deleted, asks itself, or cannot be read. Only the first seven pods may be read.
+   * Returns the requests that are credible. Allowing a stop blocks other pods and changes for a while, so a request
+   * counts only if its pod is being deleted, it comes from that pod's IP address, or the pod cannot be read. The scaler
+   * may read only the first seven pods.
    */
   async #believed(questions: readonly Question[], { name }: Pods): Promise<Set<Question>> {
     const ids = new Set(questions.map(({ id }) => id).filter((id) => id <= ACCEPTORS_MAX));
@@ -149,7 +159,7 @@ export class Scaler {
     return new Set((await Promise.all([...ids].map(read))).flat());
   }
 
-  /** The hook of a pod that is not believed gives up after a while. */
+  /** Answers a request that is not credible. `unknown` makes the pod's hook give up after a while. */
   #doubt(id: number): Verdict {
     if (id > ACCEPTORS_MAX) return { kind: 'go' };
     const why = 'its pod is not being deleted, and the question has not come from its address';
@@ -206,7 +216,10 @@ export class Scaler {
   }
 }
 
-/** An operator can add an acceptor whose pod the scaler may not read. */
+/**
+ * Whether the acceptor is in a configuration but its id is above those of the pods that the scaler may read. An
+ * operator can add such an acceptor, and its request is then trusted.
+ */
 function isBeyondAndNamed(id: number, { present, previous, proposed }: View): boolean {
   return (
     id > ACCEPTORS_MAX && [present, previous, proposed].some((each) => each !== undefined && idsOf(each).includes(id))

@@ -1,4 +1,4 @@
-/** What the scaler asks the learners about stores. */
+/** The scaler's gRPC client for asking the learners about stores. */
 import { messageOf, SynodError } from '../../shared/base/errors.ts';
 import { DEFAULT_TIMING } from '../../shared/base/timing.ts';
 import { decodeJson, encodeJson } from '../../shared/machine/json.ts';
@@ -17,7 +17,7 @@ export class StoreQueries {
   readonly #header: Header;
   readonly #options: ConnectOptions;
   readonly #connect: typeof connect;
-  /** The learner that listed the stores last. It is asked first, so a pod that is down delays only one round. */
+  /** The learner that last listed the stores. It is asked first, so a pod that is down delays only one round. */
   #asked: Connection | undefined;
 
   constructor(cluster: string, options: ConnectOptions, connectTo = connect) {
@@ -26,7 +26,10 @@ export class StoreQueries {
     this.#connect = connectTo;
   }
 
-  /** The read is linearizable, because a learner that is behind would omit new stores, and their Services would be deleted. */
+  /**
+   * Lists the stores with a linearizable read. A stale read could omit new stores, whose Services would then be
+   * deleted.
+   */
   async listStores(sets: readonly LearnerSet[]): Promise<readonly StoreEntry[]> {
     const request = { header: this.#header, machine: 'stores', question: encodeJson({}), linearizable: true };
     const addresses = sets.flatMap((set) => set.ids.map((id) => addressOf(set, id)));
@@ -44,7 +47,7 @@ export class StoreQueries {
     throw new SynodError('UNAVAILABLE', `no learner lists the stores: ${failures.join('; ')}`);
   }
 
-  /** The numbers of the stores whose ports this learner has opened. A learner that has no pod, or does not answer, serves none. */
+  /** Returns the numbers of the stores that this learner serves. Returns none if it has no pod or does not respond. */
   async listServed(sets: readonly LearnerSet[], id: number): Promise<readonly number[]> {
     const set = sets.find(({ ids }) => ids.includes(id));
     if (set === undefined) return [];

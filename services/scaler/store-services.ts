@@ -51,7 +51,10 @@ export class StoreServices {
     this.#ports = ports;
   }
 
-  /** Never rejects. It does nothing while an earlier round is still running. */
+  /**
+   * Brings the Services in line with the stores. Never rejects, and does nothing while an earlier round is still
+   * running.
+   */
   async round(list: ClusterMembers): Promise<void> {
     if (this.#isBusy) return;
     this.#isBusy = true;
@@ -62,7 +65,10 @@ export class StoreServices {
     this.#isBusy = false;
   }
 
-  /** Resolves with the errors of single Services, so that one which Kubernetes refuses does not hold up the move of another store. */
+  /**
+   * Creates, updates and deletes the Services. Collects the error of each instead of throwing, so that one refused
+   * Service does not block another store's move.
+   */
   async #reconcile(list: ClusterMembers): Promise<string[]> {
     const { readSets, learners } = this.#ports;
     const sets = await readSets();
@@ -90,7 +96,10 @@ export class StoreServices {
     return failures;
   }
 
-  /** A store's name may be too long for a Service, or end in a dash. No name begins with a digit, so its number is free to use. */
+  /**
+   * Returns the name of a store's Service. If the store's name is too long or ends in a dash, its number is used
+   * instead, which cannot collide because no store's name begins with a digit.
+   */
   #nameFor({ name, number }: StoreEntry): string {
     return `${this.#prefix}-${SERVICE_NAME.test(`${this.#prefix}-${name}`) ? name : number}`;
   }
@@ -102,7 +111,10 @@ export class StoreServices {
     return new Map(items.map((each) => [each.metadata.name, each]));
   }
 
-  /** Without `force`, the API server refuses to change the selector of somebody else's Service that happens to have this name. */
+  /**
+   * Creates or updates a Service by server-side apply. `force` is set only for a Service of ours, so the API server
+   * refuses to overwrite an unrelated one with the same name.
+   */
   async #apply(name: string, store: StoreEntry, group: string, owner: LearnerSet, force: boolean): Promise<void> {
     const { api, log } = this.#ports;
     const object = {
@@ -111,7 +123,7 @@ export class StoreServices {
       metadata: {
         name,
         labels: { ...owner.selector, [STORE_LABEL]: String(store.number) },
-        // Helm does not know these Services, so an uninstall removes them only through their owner.
+        // Helm does not know these Services. The owner reference makes Kubernetes delete them on an uninstall.
         ownerReferences: [{ apiVersion: 'apps/v1', kind: 'StatefulSet', name: owner.name, uid: owner.uid }],
       },
       spec: {
@@ -131,8 +143,9 @@ export class StoreServices {
 }
 
 /**
- * During a move, the Service switches once all learners of the new group serve the store. It then stays there while any of them does,
- * because otherwise each restart of a pod would send clients back to the old group.
+ * Returns the group that a store's Service should select. During a move, it switches once all learners of the new group
+ * serve the store. It then stays there as long as any of them does, so that one restarting pod does not send clients
+ * back to the old group.
  */
 async function chooseGroup(
   list: ClusterMembers,

@@ -1,13 +1,14 @@
 /**
- * What a backup holds, by the names of its files alone:
+ * Derives a backup's contents from its file names:
  *
- *   000000000001-20270105T212110.120Z.gap                   a segment without entries: nothing leads up to it
+ *   000000000001-20270105T212110.120Z.gap                   a segment without entries, which starts a new chain
  *   000000000001.snapshot                                   all logs, each as of some slot after segment 1
  *   000000000002-20270105T212111.123Z.segment               the entries that a learner had applied since segment 1
  *   000000000003-20270105T212112.125Z.000000000001.segment  the first segment that reaches as far as snapshot 1
  *
- * A snapshot is written while segments go on, so it is no state of the cluster by itself. With the segments up to the
- * one that completes it, it is a *base*. Each later segment is a point that can be restored, up to a gap or a missing file.
+ * Segments continue while a snapshot is written, so a snapshot alone is not a consistent state of the cluster. Together
+ * with the segments up to the one that completes it, it forms a *base*. Each later segment is a restorable *point*, up
+ * to the next gap or missing file.
  */
 import { SynodError } from '../base/errors.ts';
 import { isLost, readIndex, unlessLost } from './file.ts';
@@ -17,30 +18,33 @@ import type { StoredFile, Target } from './target.ts';
 
 export interface Segment {
   readonly name: string;
-  /** From 1. It comes twice if a write that seemed to fail was repeated; both files then have some of the same slots. */
+  /**
+   * Counted from 1. A number occurs twice if a write was retried after it had in fact succeeded; the two files then
+   * overlap.
+   */
   readonly number: number;
-  /** When the follower heard that its entries were applied. Milliseconds since 1970. */
+  /** When the follower listed these entries as applied, in milliseconds since 1970. */
   readonly time: number;
   readonly isGap: boolean;
-  /** The number of the snapshot that it completes. */
+  /** The number of the snapshot that this segment completes, if any. */
   readonly completes: number | undefined;
   readonly bytes: number;
 }
 
 export interface Base {
-  /** Of the segment after which the snapshot was begun. */
+  /** The number of the segment after which the snapshot was begun. */
   readonly number: number;
   readonly name: string;
   readonly bytes: number;
-  /** The segment that completes it. */
+  /** The segment that completes the snapshot, which is its first restorable point. */
   readonly point: Segment;
 }
 
-/** Segments with nothing missing between them. */
+/** A run of consecutive segments without a gap or missing file. */
 export interface Chain {
   readonly segments: Segment[];
   readonly bases: Base[];
-  /** Why it does not go on from the chain before. */
+  /** A human-readable reason for the break between the previous chain and this one. */
   readonly cause: string;
 }
 
@@ -49,21 +53,24 @@ export interface Catalog {
   readonly cluster: string;
   readonly first: number;
   readonly chains: readonly Chain[];
-  /** For people: the files that should be there, and are not. */
+  /** A human-readable message for each missing file or range of files. */
   readonly missing: readonly string[];
   /** The command's flag for a point in time, for errors that suggest another time. */
   readonly timeFlag: '--at' | '--to';
 }
 
-/** Points that follow one another closely. */
+/** A time range of restorable points that are at most `AWAY_MS` apart. */
 export interface Span {
   readonly from: Segment;
   readonly to: Segment;
-  /** Why it does not go on from the span before. */
+  /** A human-readable reason for the break between the previous span and this one. */
   readonly cause: string;
 }
 
-/** A follower that runs writes a segment several times in this time, also while nothing happens. Milliseconds. */
+/**
+ * Segments more than this many milliseconds apart mean that the follower was down. Even an idle follower writes several
+ * in this time.
+ */
 export const AWAY_MS = 60_000;
 
 const SEGMENT = /^(\d{12})-(\d{4})(\d\d)(\d\dT\d\d)(\d\d)(\d\d\.\d{3}Z)(?:\.(\d{12}))?\.(segment|gap)$/;
@@ -80,7 +87,7 @@ export function snapshotName(number: number): string {
   return `${padded(number)}.snapshot`;
 }
 
-/** Of a snapshot or a segment; undefined for any other file. */
+/** Parses the number in the name of a snapshot or segment; undefined for any other file. */
 export function numberOf(name: string): number | undefined {
   return SEGMENT.test(name) || /^\d{12}\.snapshot$/.test(name) ? Number(name.slice(0, 12)) : undefined;
 }
@@ -93,11 +100,15 @@ function padded(number: number): string {
   return String(number).padStart(12, '0');
 }
 
-/** Throws NOT_FOUND if there is no backup, and DATA_LOSS if nothing says whose it is. */
+/**
+ * Lists a backup, and groups its segments into chains. Throws NOT_FOUND if there is no backup, and DATA_LOSS if no
+ * intact file identifies its cluster.
+ */
 export async function readCatalog(target: Target): Promise<Catalog> {
   const files = (await target.list()).filter(({ name }) => numberOf(name) !== undefined);
   const missing: string[] = [];
-  // After the list: retention changes the label before it removes a file.
+  // Read the label after the listing. Retention updates the label before it deletes files, so those are never reported
+  // as missing.
   const { cluster, first } = await readLabel(target).catch((error: unknown) => {
     if (!isLost(error)) throw error;
     missing.push(error.message);
@@ -117,7 +128,7 @@ export async function readCatalog(target: Target): Promise<Catalog> {
     chain.segments.push(segment);
     last = number;
     const begin = chain.segments[0] ?? segment;
-    // A snapshot needs the segments after the one at which it was begun.
+    // A snapshot is usable only if this chain has every segment written since the snapshot was begun.
     if (completes === undefined || completes < Math.max(first, begin.number - (begin.isGap ? 0 : 1))) continue;
     const name = snapshotName(completes);
     const bytes = sizes.get(name);
@@ -127,7 +138,9 @@ export async function readCatalog(target: Target): Promise<Catalog> {
   return { target, cluster, first, chains, missing, timeFlag: '--at' };
 }
 
-/** What a lost label said. Nobody could write an encrypted one by hand. */
+/**
+ * Reconstructs a missing or damaged label from the other files. An operator could not write an encrypted label by hand.
+ */
 async function labelFrom(
   target: Target,
   files: readonly StoredFile[],
@@ -159,7 +172,7 @@ function lackText(from: number, to: number): string {
     : `segments ${padded(from)}-* to ${padded(to)}-* are missing`;
 }
 
-/** The segments of a chain that can be restored. */
+/** Returns the restorable segments of a chain: those from its first base on. */
 export function pointsOf({ segments, bases: [base] }: Chain): Segment[] {
   return base === undefined ? [] : segments.slice(segments.indexOf(base.point));
 }

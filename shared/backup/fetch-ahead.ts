@@ -1,9 +1,12 @@
-/** Reads many small files in order. One request to S3 takes tens of milliseconds, and a busy day leaves tens of thousands of segments. */
+/**
+ * Prefetches small files that are read in order. One request to S3 takes tens of milliseconds, and a busy day leaves
+ * tens of thousands of segments.
+ */
 import type { StoredFile, Target } from './target.ts';
 
 /** At most this many files, the current one included, are being fetched or wait in memory. */
 export const AHEAD_FILES = 32;
-/** The most bytes that those files have together. A larger file is streamed when its turn comes. */
+/** Maximum total bytes of prefetched files. A larger file is not prefetched, but streamed when its turn comes. */
 export const AHEAD_BYTES = 16 * 1024 * 1024;
 
 /**
@@ -31,7 +34,8 @@ export async function* fetchAhead<File extends StoredFile>(
       if (fetches.shift() !== undefined) bytes -= file.bytes;
     }
   } finally {
-    // The caller may close the target next, and the SDK would retry the requests that this cuts off.
+    // Wait for pending fetches. The caller may close the target next, and the AWS SDK would retry the requests that
+    // this interrupts.
     await Promise.allSettled(fetches);
   }
 }

@@ -1,11 +1,11 @@
 /**
- * The content of a snapshot or a segment: copies of logs as a learner gives them (`CatchUp`), and then an index.
+ * The file format of snapshots and segments: copies of logs as a learner's `CatchUp` sends them, followed by an index.
  *
  *   `synod backup 1\n`   the format and its version
  *   frames               each: 4 bytes of length, 4 of checksum, 1 for its kind, and its bytes
  *
- * A checksum is the CRC-32 of the file's name and all frames so far. So nothing is used before it is checked, and a file
- * under another name is noticed. The index is the last frame, so a file that was cut off is noticed, too.
+ * Each checksum is the CRC-32 of the file's name and all frames so far. So every frame is verified before it is used,
+ * and a renamed file is detected. The index is the last frame, so a truncated file is detected too.
  */
 import { crc32 } from 'node:zlib';
 import { SynodError } from '../base/errors.ts';
@@ -17,30 +17,39 @@ import type { CopyPart } from '../replica/parts.ts';
 import { CatchUpResponse } from '../wire/gen/synod/v1/learner_service.ts';
 import type { Target } from './target.ts';
 
-/** Numbers by the names of logs. */
+/** Pairs of a log's name and a number, such as a slot or revision. */
 export type ByLog = readonly (readonly [log: string, number])[];
 
 export interface Index {
   readonly cluster: string;
-  /** The backup has the slots below these: of the logs in this file, or of all logs. */
+  /**
+   * For each log, the first slot that the backup lacks after this file. Covers all logs if `hasAllEnds`, and otherwise
+   * only those in this file.
+   */
   readonly ends: ByLog;
   readonly hasAllEnds: boolean;
   /** In a segment that completes a snapshot: the revisions of the stores in that snapshot. */
   readonly revisions?: ByLog | undefined;
-  /** The groups of the stores, in a segment that has all ends or follows a move. Releases without groups wrote none. */
+  /**
+   * The group of each store. Set in a segment that has all ends or follows a move; absent in files from releases
+   * without groups.
+   */
   readonly placements?: readonly Placement[] | undefined;
 }
 
-/** A copy is a header, and then its batches or its rows. */
+/** One frame of a file. Each log is a header frame followed by batches or rows, and the index comes last. */
 export type Frame = Exclude<CopyPart, { $case: 'end' }> | { readonly $case: 'index'; readonly value: Index };
 
 const NAME = 'synod backup ';
 const START = Buffer.from(`${NAME}1\n`);
 const HEAD_BYTES = 9;
 const KIND = { part: 1, index: 2 } as const;
-/** The longest frame is an index with the names of all logs. */
+/** Maximum size of a frame. The largest is an index with the names of all logs. */
 const FRAME_BYTES_MAX = 64 * 1024 * 1024;
-/** A busy log comes in thousands of short batches a second, and each piece of a file costs a call. */
+/**
+ * Frames are buffered into pieces of about this size, because a busy log yields thousands of small batches a second,
+ * and each piece costs a write call.
+ */
 const PIECE_BYTES = 1024 * 1024;
 
 export function writeFile(target: Target, name: string, frames: AsyncIterable<Frame> | Iterable<Frame>): Promise<void> {
@@ -67,7 +76,10 @@ async function* encoded(name: string, frames: AsyncIterable<Frame> | Iterable<Fr
   yield Buffer.concat(waiting);
 }
 
-/** Throws DATA_LOSS for a file that was cut off or changed, or is not of `cluster`; otherwise as `Target.get`. */
+/**
+ * Yields the verified frames of a file. Throws DATA_LOSS if it is truncated, corrupt or from another cluster, and
+ * passes on the errors of `Target.get`.
+ */
 export async function* readFile(
   target: Target,
   name: string,
@@ -106,7 +118,7 @@ export async function* readFile(
   }
 }
 
-/** Reads and checks the whole file. */
+/** Returns a file's index, after reading and verifying the whole file. */
 export async function readIndex(target: Target, name: string, cluster: string | undefined): Promise<Index> {
   let index: Index | undefined;
   for await (const frame of readFile(target, name, cluster)) if (frame.$case === 'index') index = frame.value;
@@ -114,8 +126,8 @@ export async function readIndex(target: Target, name: string, cluster: string | 
 }
 
 /**
- * Whether the error is about the file itself, so that to read it again would not help. A full disk during a replay is also reported as
- * DATA_LOSS, but says nothing about the file.
+ * Whether the error means that a backup file is missing or damaged, so that retrying is pointless. A full disk during a
+ * replay is also reported as DATA_LOSS, but does not count.
  */
 export function isLost(error: unknown): error is SynodError {
   if (!(error instanceof SynodError) || isWriteFailure(error)) return false;
@@ -132,7 +144,7 @@ export function unlessLost(error: unknown): undefined {
   return undefined;
 }
 
-/** Cuts pieces of any size to the sizes that are asked for. */
+/** Reads exact numbers of bytes from a stream of arbitrarily sized chunks. */
 class Input {
   readonly #pieces: AsyncIterator<Uint8Array>;
   #rest: Buffer = Buffer.alloc(0);
@@ -141,7 +153,7 @@ class Input {
     this.#pieces = pieces[Symbol.asyncIterator]();
   }
 
-  /** Undefined if fewer are left. */
+  /** Returns the next `bytes` bytes, or undefined if the stream ends first. */
   async take(bytes: number): Promise<Buffer | undefined> {
     const found: Uint8Array[] = [this.#rest];
     for (let size = this.#rest.length; size < bytes;) {

@@ -1,4 +1,7 @@
-/** The one file of a backup that changes: whose backup it is, and where it begins. */
+/**
+ * The label is the only mutable file of a backup. It records the cluster, the current writer, and the first retained
+ * segment.
+ */
 import { buffer } from 'node:stream/consumers';
 import { SynodError } from '../base/errors.ts';
 import { encodeJson } from '../machine/json.ts';
@@ -8,9 +11,9 @@ export const LABEL = 'backup.json';
 
 export interface Label {
   readonly cluster: string;
-  /** Drawn at each start of a follower, so that an earlier one notices that it is no longer alone. */
+  /** A random id for each start of a follower, by which an older follower detects that another has taken over. */
   readonly writer: string;
-  /** Retention has given up the files with lower numbers. */
+  /** The number of the oldest retained segment. Retention has deleted the files with lower numbers. */
   readonly first: number;
 }
 
@@ -18,7 +21,7 @@ export function writeLabel(target: Target, label: Label): Promise<void> {
   return target.put(LABEL, [encodeJson(label)]);
 }
 
-/** Throws DATA_LOSS if it is damaged; otherwise as `Target.get`. */
+/** Reads the label. Throws DATA_LOSS if it is damaged, and passes on the errors of `Target.get`. */
 export async function readLabel(target: Target): Promise<Label> {
   const bytes = await buffer(target.get(LABEL));
   const { cluster, writer, first } = parsed(bytes) ?? {};

@@ -1,4 +1,7 @@
-/** How far the stores got after the point that is restored: their clients may have seen those revisions. */
+/**
+ * Estimates the highest revision that each store reached after the point being restored. Clients may have seen those
+ * revisions, so the restored store must continue above them.
+ */
 import { decodeCommand } from '../kv/command.ts';
 import { revisionAfterOldCommand } from '../kv/upgrade/reached.ts';
 import { firstRevisionAfter } from '../kv/first-revision.ts';
@@ -12,8 +15,9 @@ import { revisionsOf } from './route.ts';
 import type { Target } from './target.ts';
 
 /**
- * By log, a revision near the newest in the backup, without a second replay: that of the last snapshot, and after it one
- * for each request, and the leap of each install. The margin of a restore covers the rest, and what damaged files hide.
+ * Estimates each store's newest revision in the backup, by log, without a second replay. It starts from the last
+ * snapshot, adds one for each later request, and applies the jump of each install. The restore's safety margin covers
+ * the error, and any damaged files.
  */
 export async function reachedRevisions(catalog: Catalog, signal?: AbortSignal): Promise<Map<string, number>> {
   const { cluster, chains } = catalog;

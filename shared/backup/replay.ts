@@ -1,4 +1,7 @@
-/** Puts the files of a backup into a learner's replica: rows as a learner takes a copy, entries through the state machines. */
+/**
+ * Replays backup files into a learner's replica. Rows are adopted like a copy from another learner, and entries are
+ * applied through the state machines.
+ */
 import { atOnce } from '../kv/steps.ts';
 import { bytesEqual } from '../base/batch.ts';
 import { SynodError } from '../base/errors.ts';
@@ -12,37 +15,43 @@ import type { Catalog } from './catalog.ts';
 import { readFile } from './file.ts';
 import type { Target } from './target.ts';
 
-/** The digest that a log had at a learner, by the name of the file that says so. */
+/** The digest that a log had at slot `to`, and the backup file that recorded it. */
 export interface Digest extends Pick<CatchUpHeader, 'to' | 'digest'> {
   readonly file: string;
 }
 
 export interface ReplayOptions {
-  /** Default: all logs. */
+  /** Selects the logs to replay. Default: all. */
   readonly wants?: (log: string) => boolean;
-  /** Whether a log is to get no more entries. */
+  /** Returns true once a log has reached its target, so that its later entries are skipped. */
   readonly isDone?: (log: string) => boolean;
-  /** By log. Each is compared, and removed, when the log reaches its slot. */
+  /** Digests to verify, by log. Each is compared, and removed from the map, when its log reaches that slot. */
   readonly expected?: Map<string, Digest>;
   readonly signal?: AbortSignal | undefined;
-  /** Hears how many more bytes have been read. */
+  /** Called with the number of bytes read since the previous call. */
   readonly onRead?: (bytes: number) => void;
 }
 
-/** A save begins in the background when this much is unsaved. The replay waits for it at twice this amount, which bounds its memory. */
+/**
+ * A background save starts when this many bytes are unsaved. At twice this amount the replay waits for it, which bounds
+ * its memory.
+ */
 const UNSAVED_BYTES = 8 * 1024 * 1024;
 
 export class Replay {
-  /** Of the logs that came as rows. */
+  /** The digests of the logs that were restored from rows. */
   readonly digests = new Map<string, Digest>();
-  /** How many digests were found to be right. */
+  /** The number of digests verified so far. */
   compared = 0;
   /** The groups of the stores, as of the last file. */
   placements: readonly Placement[] = [];
   readonly #catalog: Catalog;
   readonly #store: Replica;
   readonly #options: ReplayOptions;
-  /** Logs with entries that follow nothing, and the first file with such. */
+  /**
+   * Logs with entries that could not be applied because earlier slots are missing, and the first file with such
+   * entries.
+   */
   readonly #loose = new Map<string, string>();
   #saving: Promise<void> | undefined;
 
@@ -52,7 +61,7 @@ export class Replay {
     this.#options = options;
   }
 
-  /** Rejects with DATA_LOSS or NOT_FOUND if the file is not as it was written, and names it. */
+  /** Replays one file. Rejects with DATA_LOSS or NOT_FOUND, naming the file, if it is damaged or missing. */
   async take(file: string, target: Target = this.#catalog.target): Promise<void> {
     const { wants = () => true, signal, onRead } = this.#options;
     let header: CatchUpHeader | undefined;
@@ -81,11 +90,15 @@ export class Replay {
     }
   }
 
-  /** Call it at a point that can be restored. Drops the logs that were ended, and throws DATA_LOSS if another one lacks entries. */
+  /**
+   * Finishes the replay; call it at a restorable point. Drops the logs that were ended, and throws DATA_LOSS if any
+   * other log has missing entries.
+   */
   settle(): void {
     for (const log of [...this.#store.names()]) if (this.#store.isEnded(log)) this.#store.end(log);
     for (const [log, file] of this.#loose)
-      // A log that ends while a snapshot is taken is left out of it.
+      // Missing entries are expected in an ended log, because one that ends during a snapshot is left out of that
+      // snapshot.
       if (!this.#store.isEnded(log))
         throw new SynodError('DATA_LOSS', `the entries of log "${log}" in ${file} do not follow those before them`);
   }
@@ -110,7 +123,10 @@ export class Replay {
     this.compared++;
   }
 
-  /** A snapshot is ahead of the segment after which it was begun, so some slots may be here already. */
+  /**
+   * Applies a batch, and skips slots that the replica already has. That is normal, because a snapshot overlaps the
+   * segments written while it was taken.
+   */
   async #apply({ log, first, ballot, batch }: ChosenBatch, file: string): Promise<void> {
     const store = this.#store;
     const end = first + batch.count;
@@ -130,7 +146,7 @@ export class Replay {
     }
   }
 
-  /** Throws DATA_LOSS if the log is at the slot of an expected digest, and has another one. */
+  /** Verifies the log's digest if it is exactly at the slot of an expected one. Throws DATA_LOSS on a mismatch. */
   compare(log: string): void {
     const expected = this.#options.expected?.get(log);
     if (expected?.to !== this.#nextOf(log)) return;
@@ -148,7 +164,7 @@ export class Replay {
     if (store.unsavedBytes >= 2 * UNSAVED_BYTES) await this.#saving;
     if (this.#saving !== undefined || store.unsavedBytes < UNSAVED_BYTES) return;
     this.#saving = store.save().then(() => (this.#saving = undefined));
-    // The replica keeps a failure, and throws it again at its next use.
+    // The error can be ignored here, because the replica remembers it and throws it again on its next use.
     this.#saving.catch(() => undefined);
   }
 

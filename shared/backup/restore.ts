@@ -1,4 +1,4 @@
-/** Rebuilds the logs of a cluster as they were at a point, as the data of a learner. */
+/** Rebuilds a learner's database from a backup, with the cluster's logs as they were at a given point. */
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -17,22 +17,22 @@ import { Replay } from './replay.ts';
 import type { ReplayOptions } from './replay.ts';
 import type { Route } from './route.ts';
 
-/** What callers may say about any work on a backup. */
+/** Options common to all operations that replay a backup. */
 export interface Work {
-  /** Default: Synod's own. */
+  /** The state machines, by name. Default: the built-in ones. */
   readonly machines?: ReadonlyMap<string, StateMachine> | undefined;
-  /** The folder in which a temporary one is made. Default: that of the system. */
+  /** The parent of the temporary directory. Default: the system's. */
   readonly scratch?: string | undefined;
   readonly signal?: AbortSignal | undefined;
-  /** Hears often how many bytes of about how many are read. */
+  /** Called often, with the bytes read so far and the estimated total. */
   readonly onProgress?: ((bytes: number, all: number) => void) | undefined;
 }
 
 export interface Rebuild extends Work, Pick<ReplayOptions, 'wants' | 'expected'> {
   readonly route: Route;
-  /** This store stops at this revision, and all other logs at the end of the segment that has it. */
+  /** Stops the store with this log at this revision, and all other logs at the end of the segment that contains it. */
   readonly upTo?: { readonly log: string; readonly revision: number } | undefined;
-  /** Default: a scratch folder, which is removed again. */
+  /** Where to build the database. Default: a temporary directory, which is removed afterwards. */
   readonly into?: { readonly folder: string; readonly identity: ReplicaIdentity };
 }
 
@@ -45,7 +45,10 @@ export interface Rebuilt {
 
 const SCRATCH_IDENTITY: ReplicaIdentity = { cluster: 'scratch', learner: '1', disk: '0'.repeat(32) };
 
-/** Lends the result to `use`. Rejects with DATA_LOSS or NOT_FOUND for a file, and with OUT_OF_RANGE for a revision. */
+/**
+ * Replays the route, and calls `use` with the result, which is valid only during that call. Rejects with DATA_LOSS or
+ * NOT_FOUND for a damaged or missing file, and with OUT_OF_RANGE if the revision is not in the backup.
+ */
 export async function rebuild<T>(
   catalog: Catalog,
   how: Rebuild,
@@ -61,7 +64,7 @@ export async function rebuild<T>(
   }
 }
 
-/** Only its owner can enter it. */
+/** Creates a temporary directory that only the current user can access. */
 function scratchIn(parent = tmpdir()): Promise<string> {
   return mkdtemp(join(parent, 'synod-backup-')).catch((error: unknown) => {
     throw new SynodError('FAILED_PRECONDITION', `no scratch folder can be made in ${parent}: ${messageOf(error)}`);

@@ -1,4 +1,4 @@
-/** Finds the files that lead to a point. */
+/** Selects the snapshot and the segments (the "route") that must be replayed to restore a point. */
 import { SynodError } from '../base/errors.ts';
 import { isoTime, pointsOf, spansOf } from './catalog.ts';
 import type { Base, Catalog, Chain, Segment } from './catalog.ts';
@@ -9,13 +9,16 @@ export type Point = { readonly time: number } | { readonly revision: number } | 
 
 export interface Route {
   readonly base: Base;
-  /** To be replayed after its snapshot. On the way to a revision, the last ones may not be needed. */
+  /** The segments to replay after the snapshot. If the target is a revision, the last ones may not be needed. */
   readonly segments: readonly Segment[];
-  /** For people: why the route goes no further. */
+  /** A human-readable reason why the route cannot continue beyond its last segment. */
   readonly end: string;
 }
 
-/** Throws OUT_OF_RANGE if the point cannot be restored: it never takes an earlier one in silence. `log`: the store's. */
+/**
+ * Returns the route to a point. Throws OUT_OF_RANGE if it cannot be restored, and never falls back silently to an
+ * earlier one. `log` is the log of the store that a revision refers to.
+ */
 export async function routeTo(catalog: Catalog, point: Point, log: string): Promise<Route> {
   if (point !== 'newest' && 'revision' in point) return routeToRevision(catalog, point.revision, log);
   const segment = point === 'newest' ? newestPoint(catalog) : pointAt(catalog, point.time);
@@ -23,7 +26,7 @@ export async function routeTo(catalog: Catalog, point: Point, log: string): Prom
   return routeIn(catalog, chain.bases.findLast((base) => base.point.name <= segment.name) as Base, segment);
 }
 
-/** `to`: default: the end of the base's chain. */
+/** Returns the route from `base` to the segment `to`, or to the end of the base's chain. */
 export function routeIn({ chains }: Catalog, base: Base, to?: Segment): Route {
   const at = chains.findIndex(({ bases }) => bases.includes(base));
   const segments = (chains[at]?.segments ?? []).filter(
@@ -65,12 +68,15 @@ function unreachable(catalog: Catalog, what: string, why: string, time = Infinit
   return new SynodError('OUT_OF_RANGE', `${what} cannot be restored: ${causes}${advice}`);
 }
 
-/** The revisions of the stores in the snapshot of a base, by their logs. */
+/** Reads the revision of each store in a base's snapshot, keyed by its log. */
 export async function revisionsOf({ target, cluster }: Catalog, base: Base): Promise<Map<string, number>> {
   return new Map((await readIndex(target, base.point.name, cluster)).revisions);
 }
 
-/** The bases with those revisions, the newest first. One whose point is damaged is left out, and named in `faults`. */
+/**
+ * Yields each base with its stores' revisions, newest first. A base whose completing segment is damaged is skipped, and
+ * the error is added to `faults`.
+ */
 export async function* readBases(
   catalog: Catalog,
   faults: string[],
@@ -87,15 +93,16 @@ export async function* readBases(
 
 async function routeToRevision(catalog: Catalog, revision: number, log: string): Promise<Route> {
   const faults = [...catalog.missing];
-  /** Of the store, in the oldest snapshot so far that has it. */
+  /** The store's revision in the oldest snapshot examined so far that contains it. */
   let oldest: number | undefined;
   for await (const { base, revisions } of readBases(catalog, faults)) {
     const found = revisions.get(log);
-    // A store that is in a later snapshot, and not in this one, was created in between.
+    // If the store is in a later snapshot but not in this one, it was created in between, so start from this one.
     if (found === undefined ? oldest !== undefined : found <= revision) return routeIn(catalog, base);
     oldest = found;
   }
-  // The store is in no snapshot, so only segments can have it.
+  // If the store is in no snapshot, replay the newest usable chain from its first base, because only segments can
+  // contain it.
   const base = catalog.chains.findLast(({ bases }) => bases.length > 0)?.bases[0];
   if (oldest === undefined && base !== undefined) return routeIn(catalog, base);
   const why = oldest === undefined ? 'there is no complete snapshot' : `the backup begins at revision ${oldest}`;

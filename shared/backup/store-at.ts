@@ -23,16 +23,16 @@ import type { Point } from './route.ts';
 
 export interface StoreAt {
   readonly revision: number;
-  /** Of the last segment that was needed. Milliseconds since 1970. */
+  /** The time of the last replayed segment, in milliseconds since 1970. */
   readonly time: number;
-  /** In their order. `below`: default: no end. */
+  /** Iterates over the keys in [from, below) in sorted order; by default, over all keys. */
   keys(from?: Uint8Array, below?: Uint8Array): Iterable<KeyValue>;
-  /** As a snapshot has them, with leases, users and the hashes of their passwords. */
+  /** Iterates over the store's snapshot records, including leases, users and password hashes. */
   records(): Iterable<Recorded>;
 }
 
 export interface StoreQuestion extends Work {
-  /** Its name, or its number. Default: the default store. */
+  /** The store's name or number. Default: the default store. */
   readonly store?: string | undefined;
   readonly point: Point;
 }
@@ -40,9 +40,9 @@ export interface StoreQuestion extends Work {
 const NOTHING = new Uint8Array(0);
 
 /**
- * Replays the store into a scratch folder, and lends it to `use`, with its entry in the list of stores and its group at that point.
- * Rejects with OUT_OF_RANGE if the backup does not have the point,
- * with NOT_FOUND if it does not have the store, and with DATA_LOSS or NOT_FOUND for a file.
+ * Replays one store into a temporary directory, and calls `use` with it, its log, its entry in the list of stores and
+ * its group at that point. Rejects with OUT_OF_RANGE if the backup lacks the point, with NOT_FOUND if it lacks the
+ * store, and with DATA_LOSS or NOT_FOUND for a damaged or missing file.
  */
 export async function withStoreAt<T>(
   catalog: Catalog,
@@ -64,13 +64,19 @@ function storesIn(replica: Replica): readonly StoreEntry[] {
   return (decodeJson(replica.ask(STORES_LOG, encodeJson({}))) as StoresList).stores;
 }
 
-/** What `rebuild` needs for a point. `log`: of the store whose revision it may be. */
+/**
+ * Returns the `route` and `upTo` options with which `rebuild` restores a point. `log` is the log of the store that a
+ * revision refers to.
+ */
 export async function wayTo(catalog: Catalog, point: Point, log: string) {
   const upTo = point !== 'newest' && 'revision' in point ? { log, revision: point.revision } : undefined;
   return { route: await routeTo(catalog, point, log), upTo };
 }
 
-/** A name stands for the store that had it at that time. With a revision, that is the newest time in the backup. */
+/**
+ * Resolves a store's name or number to its log. A name means the store that had it at the given point; if the point is
+ * a revision, at the end of the backup.
+ */
 export async function logOfStore(catalog: Catalog, question: StoreQuestion): Promise<string> {
   const { store: given = DEFAULT_STORE.name, point } = question;
   if (given === DEFAULT_STORE.name || given === String(DEFAULT_STORE.number)) return storeLog(DEFAULT_STORE.number);

@@ -1,4 +1,4 @@
-/** Where a backup lies. The format knows only this interface. */
+/** Opens the place where a backup is stored. The rest of the backup code sees only the `Target` interface. */
 import { SynodError } from '../base/errors.ts';
 import { encrypted, readKey, unencrypted } from './targets/encrypted.ts';
 import { folderTarget } from './targets/folder.ts';
@@ -7,11 +7,11 @@ import type { Target } from './targets/port.ts';
 export type { Content, StoredFile, Target } from './targets/port.ts';
 
 export interface TargetOptions {
-  /** The file with the key that encrypts all files. Without it they are written, and expected, in the clear. */
+  /** The file with the key that encrypts all backup files. Without it, files are written and read as plaintext. */
   readonly keyFile?: string | undefined;
 }
 
-/** `where` is a folder or `s3://BUCKET/PREFIX`. Creates nothing: a folder is made by the first `put`. */
+/** `where` is a directory or `s3://BUCKET/PREFIX`. Nothing is created yet; the first `put` creates the directory. */
 export async function openTarget(where: string, { keyFile }: TargetOptions = {}): Promise<Target> {
   const key = keyFile === undefined ? undefined : await readKey(keyFile);
   const target = await placeOf(where);
@@ -19,7 +19,8 @@ export async function openTarget(where: string, { keyFile }: TargetOptions = {})
 }
 
 async function placeOf(where: string): Promise<Target> {
-  // A mistyped URL must not become a folder on the very machine that the backup is to outlive.
+  // Never treat something that looks like a URL as a path. A typo would put the backup on the very machine that it must
+  // outlive.
   if (where !== '' && !/^(s3:|[a-z][a-z0-9+]+:\/)/i.test(where)) return folderTarget(where);
   const [, bucket, path = ''] = /^s3:\/\/([\w.-]+)(\/.*)?$/.exec(where) ?? [];
   if (bucket === undefined)

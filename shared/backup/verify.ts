@@ -1,6 +1,7 @@
 /**
- * Restores every snapshot of a backup into a scratch folder, and replays the segments up to the next one. The rows of
- * each log must have the digest that the learner named, and the entries must lead to that of the next snapshot.
+ * Verifies a backup by restoring each snapshot into a temporary directory, and replaying the segments up to the next
+ * one. Each log's rows must match the digest that the learner sent, and the replayed entries must lead to the next
+ * snapshot's digest.
  */
 import { isStoreLog } from '../machine/stores.ts';
 import type { Base, Catalog, Segment } from './catalog.ts';
@@ -16,14 +17,14 @@ export interface Verified {
   readonly to: Segment;
   readonly logs: number;
   readonly digests: number;
-  /** Of the stores at the end, by their logs. */
+  /** The revision of each store after the replay, keyed by its log. */
   readonly revisions: Readonly<Record<string, number>>;
 }
 
 export interface Verdict {
-  /** The oldest first. */
+  /** The bases that were verified successfully, oldest first. */
   readonly sound: readonly Verified[];
-  /** For people; each names a file. */
+  /** A human-readable message for each missing or damaged file. */
   readonly faults: readonly string[];
 }
 
@@ -36,7 +37,7 @@ export async function verify(catalog: Catalog, work: Work & Pick<Rebuild, 'wants
   };
   const replayed = new Set<Segment>();
   for (const { bases } of catalog.chains.toReversed()) {
-    // The newest first, so that the digests of the next snapshot are known.
+    // Go from newest to oldest, so that each replay can be checked against the digests of the following snapshot.
     let expected = new Map<string, Digest>();
     let next: Base | undefined;
     for (const base of bases.toReversed()) {
@@ -58,7 +59,7 @@ export async function verify(catalog: Catalog, work: Work & Pick<Rebuild, 'wants
       }).catch(note);
     }
   }
-  // A replay ends at its first fault, and there may be more.
+  // Also check the segments that no replay covered. A replay stops at the first damaged file, and there may be more.
   const unread = catalog.chains.flatMap(({ segments }) => segments).filter((segment) => !replayed.has(segment));
   for await (const [{ name }, target] of fetchAhead(catalog.target, unread)) {
     work.signal?.throwIfAborted();

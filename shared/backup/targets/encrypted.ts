@@ -1,12 +1,12 @@
 /**
- * Encrypts the files of any target. Their names and sizes are not hidden.
+ * Wraps a target to encrypt its files. File names and sizes are not hidden.
  *
  *   file    header, chunk, chunk, …
  *   header  "SYNODEN1", the key's id (8 bytes), a random salt (32), the beginning of their SHA-256 (4)
  *   chunk   256 KiB in AES-256-GCM, and the tag (16). The last one, and no other, is shorter.
  *
- * Each file has a key of its own, from the salt and its name, and a chunk's nonce is its number. So no file can take
- * the place of another, and no chunk can be changed, moved or left out.
+ * Each file has its own key, derived from the salt and the file's name, and a chunk's nonce is its number. So swapping
+ * files, or changing, reordering or dropping chunks, is detected.
  */
 import { createCipheriv, createDecipheriv, createHash, hkdfSync, randomBytes } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
@@ -28,7 +28,9 @@ export interface Key {
   readonly secret: Buffer;
 }
 
-/** Only random digits are taken: a password could be guessed by whoever has the backup. */
+/**
+ * Reads a key of 64 hex digits. Passwords are not accepted, because anyone with the backup could guess them offline.
+ */
 export async function readKey(file: string): Promise<Key> {
   const text = await readFile(file)
     .then(decodeFile)
@@ -51,7 +53,7 @@ export function encrypted(target: Target, key: Key): Target {
   };
 }
 
-/** Without a key, an encrypted file would look like a damaged one. */
+/** Wraps a target without a key, to report an encrypted file as such. It would otherwise look damaged. */
 export function unencrypted(target: Target): Target {
   return {
     ...target,
@@ -79,7 +81,7 @@ async function* encrypt(content: Content, name: string, key: Key): AsyncIterable
   }
 }
 
-/** Gives out nothing of a chunk before it is authenticated. */
+/** Yields the plaintext of a file. Each chunk is authenticated before any of it is yielded. */
 async function* decrypt(target: Target, name: string, key: Key): AsyncIterable<Uint8Array> {
   const path = `${target.where}/${name}`;
   let own: Buffer | undefined;
@@ -103,11 +105,14 @@ async function* decrypt(target: Target, name: string, key: Key): AsyncIterable<U
   }
 }
 
-/** The sum tells a damaged header from another key, and from a file in the clear. */
+/**
+ * Validates a file's header, and returns its salt. The header's checksum tells damage apart from a wrong key or a
+ * plaintext file.
+ */
 function saltIn(header: Buffer, path: string, key: Key): Buffer {
   const hasMagic = header.subarray(0, MAGIC.length).equals(MAGIC.subarray(0, header.length));
   const hasSum = sumOf(header.subarray(MAGIC.length, SUM_AT)).equals(header.subarray(SUM_AT));
-  // Files in the clear begin with text. A block that the disk has lost does not.
+  // A plaintext backup file begins with printable text, whereas a block that the disk has lost does not.
   const isText = /^[ -~]*$/.test(header.toString('latin1', 0, MAGIC.length));
   if (!hasMagic && !hasSum && isText)
     throw new SynodError(

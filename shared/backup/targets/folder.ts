@@ -1,4 +1,4 @@
-/** A backup in a folder. Only its owner reads the files. */
+/** A backup target in a local or mounted directory. Only the owner can read its files. */
 import { createReadStream } from 'node:fs';
 import { readdir, rm, stat, writeFile } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
@@ -11,27 +11,33 @@ import type { Content, StoredFile, Target } from './port.ts';
 
 const DRAFT = '.synod-draft.';
 const READ_BYTES = 1024 * 1024;
-/** A backup can have some hundred thousand files, and a network disk takes a round trip for each. */
+/**
+ * Number of concurrent `stat` calls. A backup can have hundreds of thousands of files, and a network disk takes a round
+ * trip for each.
+ */
 const STATS_AT_ONCE = 64;
 
 export function folderTarget(path: string): Target {
   const folder = resolve(path);
   let prepared: Promise<void> | undefined;
 
-  /** The system's errors get a text for people. Those of a file's content stay what they are. */
+  /**
+   * Converts an operating system error into a readable SynodError. Other errors, such as those thrown by a file's
+   * content, pass through.
+   */
   const failure = (what: string, error: unknown): unknown =>
     typeof error === 'object' && error !== null && 'syscall' in error
       ? folderError(`cannot ${what}`, error, folder)
       : error;
 
-  /** Makes the folder, and removes the drafts that a crash has left. */
+  /** Creates the directory, and removes the temporary files that a crash has left. */
   async function prepare(): Promise<void> {
     for (const made of makeFolder(folder)) syncFolder(dirname(made));
     for (const name of await readdir(folder)) if (name.startsWith(DRAFT)) await rm(join(folder, name), { force: true });
   }
 
   async function fileOf(name: string): Promise<StoredFile[]> {
-    // Retention may remove a file while somebody else lists.
+    // Tolerate a missing file, because retention may delete it while another process is listing.
     const found = await unlessMissing(stat(join(folder, name)));
     return found?.isFile() === true ? [{ name, bytes: found.size }] : [];
   }

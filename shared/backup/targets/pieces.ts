@@ -1,8 +1,8 @@
 import type { Content } from './port.ts';
 
 /**
- * The same bytes in pieces of exactly `size`, and then one that is shorter, perhaps empty. So a piece tells by its
- * length whether it is the last. The first has `firstSize`.
+ * Regroups a byte stream into pieces of exactly `size` bytes, followed by one shorter piece, which may be empty. So the
+ * last piece can be recognised by its length. The first piece has `firstSize` bytes.
  */
 export async function* inPieces(content: Content, size: number, firstSize = size): AsyncGenerator<Buffer, void> {
   let held: Uint8Array[] = [];

@@ -10,12 +10,15 @@ import * as s3 from '@aws-sdk/client-s3';
 import { getProfileName, parseKnownFiles } from '@smithy/core/config';
 import { messageOf, SynodError } from '../../base/errors.ts';
 
-/** Without these, the SDK would wait forever for a server that has gone silent. */
+/** Timeouts in milliseconds. Without them, the SDK would wait for ever for an unresponsive server. */
 const TIMEOUTS = { connectionTimeout: 10_000, socketTimeout: 60_000 };
 
 type Profile = Readonly<Record<string, string | undefined>>;
 
-/** Rejects with INVALID_ARGUMENT for a setting with which no request could succeed. Sends nothing. */
+/**
+ * Creates the client without sending any request. Rejects with INVALID_ARGUMENT if a setting makes every request
+ * impossible.
+ */
 export function createClient(): Promise<s3.S3Client> {
   return configure().catch((error: unknown) => {
     throw new SynodError('INVALID_ARGUMENT', `the settings for S3 are wrong: ${messageOf(error)}`, 'none', error);
@@ -36,21 +39,26 @@ async function configure(): Promise<s3.S3Client> {
   return new s3.S3Client({
     region,
     followRegionRedirects: true,
-    // As in the CLI, `auto` means path style at a custom endpoint, which seldom has a DNS name for each bucket.
+    // As in the AWS CLI, `auto` means path-style URLs at a custom endpoint, which seldom has a DNS name for each
+    // bucket.
     forcePathStyle: style === 'auto' ? endpoint !== undefined : style === 'path',
     // Many servers reject the SDK's CRC headers. Uploads carry Content-MD5 instead, and the files have checksums of their own.
     requestChecksumCalculation: 'WHEN_REQUIRED',
     responseChecksumValidation: 'WHEN_REQUIRED',
     requestHandler: {
       ...TIMEOUTS,
-      // Given only options, the SDK would send large uploads through a new agent that has neither the bundle nor the proxy.
+      // Pass real agents. Given only options, the SDK would send large uploads through a new agent without the CA
+      // bundle or the proxy.
       httpAgent: new HttpAgent(connections),
       httpsAgent: new HttpsAgent({ ...connections, ca }),
     },
   });
 }
 
-/** The custom endpoint, if one is set. The SDK would check it and the region only at the first request, which looks like an outage. */
+/**
+ * Returns the custom endpoint, if one is set, and validates it and the region. The SDK would do so only at the first
+ * request, where the error looks like an outage.
+ */
 async function findEndpoint(region: string): Promise<string | undefined> {
   const { config } = new s3.S3Client({ region });
   await config.region();
@@ -60,7 +68,10 @@ async function findEndpoint(region: string): Promise<string | undefined> {
   return endpoint;
 }
 
-/** The SDK ignores a profile or a section that does not exist, and would send the backup to Amazon instead of the intended server. */
+/**
+ * Reads the AWS profile, and throws if it or its `services` section is missing. The SDK would ignore that, and send the
+ * backup to Amazon instead of the intended server.
+ */
 async function readProfile(): Promise<Profile> {
   const sections = await parseKnownFiles({});
   const name = getProfileName({});
@@ -76,7 +87,7 @@ async function readProfile(): Promise<Profile> {
 async function readBundle(file: string): Promise<string> {
   try {
     const text = await readFile(file, 'utf8');
-    // Node would take a file without any certificate in silence, and then trust no server.
+    // Parse the file to validate it. Node would silently accept one without any certificate, and then trust no server.
     new X509Certificate(text);
     return text;
   } catch (error) {
@@ -89,7 +100,7 @@ async function readBundle(file: string): Promise<string> {
   }
 }
 
-/** Compose and Kubernetes often pass a variable that is not set as an empty one. */
+/** Returns the first non-empty value. Compose and Kubernetes often pass an unset variable as an empty string. */
 function firstSet(...values: (string | undefined)[]): string | undefined {
   return values.find(Boolean);
 }

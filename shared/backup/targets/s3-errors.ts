@@ -1,10 +1,10 @@
-/** Tells the failures of S3 that may pass from those that need a person, and names the setting to check. */
+/** Classifies S3 errors as transient or permanent, and names the setting to check. */
 import * as s3 from '@aws-sdk/client-s3';
 import { messageOf, SynodError } from '../../base/errors.ts';
 
 /** Each pattern is matched against the name, the code and the message of an error. The first match counts. */
 const WRONG_SETTINGS: readonly (readonly [pattern: RegExp, advice: string])[] = [
-  // Every provider has an error code of its own for this.
+  // A wrong addressing style. Each provider reports it with a different error code.
   [/virtual.?host|path.?style|InvalidPathAccess|SecondLevelDomain/i, 'Set AWS_S3_ADDRESSING_STYLE=virtual'],
   [
     /^(CredentialsProviderError|InvalidAccessKeyId|SignatureDoesNotMatch) /,
@@ -16,17 +16,22 @@ const WRONG_SETTINGS: readonly (readonly [pattern: RegExp, advice: string])[] = 
   [/ERR_TLS_CERT_ALTNAME_INVALID|wrong version number|^EndpointError /, 'Check AWS_ENDPOINT_URL'],
 ];
 
-/** The returned function throws UNAVAILABLE for what may pass, and FAILED_PRECONDITION for what needs a person. */
+/**
+ * Returns an error handler that throws UNAVAILABLE for transient errors, and FAILED_PRECONDITION for those that an
+ * operator must fix.
+ */
 export function failing(what: string): (error: unknown) => never {
   return (error) => {
-    // A name with several addresses fails with one error for each, and has no message of its own.
+    // Connecting to a host with several addresses fails with an AggregateError that has no message, so use its first
+    // error.
     const cause: unknown = error instanceof AggregateError ? error.errors[0] : error;
     const { name = '', code = '', $metadata } = cause as Partial<s3.S3ServiceException & { code: string }>;
     const message = messageOf(cause).trim().replace(/\.$/, '');
     const [, advice] = WRONG_SETTINGS.find(([pattern]) => pattern.test(`${name} ${code} ${message}`)) ?? [];
     const status = $metadata?.httpStatusCode ?? 0;
     const isRefused = status >= 300 && status < 500 && ![408, 409, 429].includes(status);
-    // A role's credentials may be missing only for a moment, as when a machine boots.
+    // Missing credentials count as transient, because an IAM role's may be briefly unavailable, as when a machine
+    // boots.
     const isRetryable = isRefused
       ? ['RequestTimeout', 'NoSuchUpload', 'ExpiredToken'].includes(name)
       : advice === undefined || name === 'CredentialsProviderError';

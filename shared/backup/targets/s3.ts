@@ -1,4 +1,4 @@
-/** A backup in S3, or in a server that speaks its protocol. */
+/** A backup target in Amazon S3, or on an S3-compatible server. */
 import { hash } from 'node:crypto';
 import { extname } from 'node:path/posix';
 import * as s3 from '@aws-sdk/client-s3';
@@ -8,7 +8,10 @@ import type { Content, StoredFile, Target } from './port.ts';
 import { createClient } from './s3-client.ts';
 import { failing } from './s3-errors.ts';
 
-/** One part is in memory at a time. S3 takes 10,000 of them, so a file can have 156 GiB. */
+/**
+ * The size of one part of a multipart upload, of which one is in memory at a time. S3 allows 10,000 parts, so a file
+ * can have 156 GiB.
+ */
 export const PART_BYTES = 16 * 1024 * 1024;
 
 /** `prefix` is empty, or ends with a slash. */
@@ -18,10 +21,14 @@ export async function s3Target(Bucket: string, prefix: string): Promise<Target> 
   const objectOf = (name: string): { Bucket: string; Key: string } => ({ Bucket, Key: prefix + name });
   const ownFiles = { Bucket, Prefix: prefix, Delimiter: '/' };
 
-  /** Parts that a crash or a failure has left are invisible, but cost money. */
+  /**
+   * Aborts the multipart uploads that a crash or failure left unfinished. Their parts do not show in listings, but are
+   * billed.
+   */
   async function abortUploads(extension: string): Promise<void> {
     const { Uploads = [] } = await client.send(new s3.ListMultipartUploadsCommand(ownFiles));
-    // Other kinds of files, and those further down, are somebody else's. Not every server heeds the delimiter here.
+    // Skip uploads with another extension or in a subdirectory, which are not ours. Some servers ignore `Delimiter` in
+    // this call.
     for (const { Key = '', UploadId } of Uploads)
       if (Key.startsWith(prefix) && !Key.includes('/', prefix.length) && extname(Key) === extension)
         await client.send(new s3.AbortMultipartUploadCommand({ Bucket, Key, UploadId }));
@@ -43,7 +50,7 @@ export async function s3Target(Bucket: string, prefix: string): Promise<Target> 
             return;
           }
           if (UploadId === undefined) {
-            // A backup must not depend on the right to tidy up.
+            // Ignore errors, so that the backup works without the permission to list and abort uploads.
             await (tidied ??= abortUploads(extname(name)).catch(() => undefined));
             ({ UploadId } = await client.send(new s3.CreateMultipartUploadCommand(object)).catch(failed));
           }
@@ -94,7 +101,7 @@ export async function s3Target(Bucket: string, prefix: string): Promise<Target> 
           files.push({ name: Key.slice(prefix.length), bytes: Size });
         ContinuationToken = page.IsTruncated === true ? page.NextContinuationToken : undefined;
       } while (ContinuationToken !== undefined);
-      // A web console makes a folder as an object without a name in it.
+      // Skip hidden files, and the object with an empty name that a web console creates to represent a directory.
       return files.filter(({ name }) => /^[^.]/.test(name)).sort((a, b) => (a.name < b.name ? -1 : 1));
     },
 
@@ -106,7 +113,10 @@ export async function s3Target(Bucket: string, prefix: string): Promise<Target> 
   };
 }
 
-/** A bucket with Object Lock refuses an upload without a checksum, and MD5 is the one that all servers know. */
+/**
+ * Adds Content-MD5 to an upload. A bucket with Object Lock requires a checksum, and MD5 is the one that all servers
+ * support.
+ */
 function withChecksum(Body: Buffer): { Body: Buffer; ContentMD5: string } {
   return { Body, ContentMD5: hash('md5', Body, 'base64') };
 }
