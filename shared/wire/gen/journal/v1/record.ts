@@ -77,11 +77,11 @@ export interface PromiseRecord {
   ballot:
     | Ballot
     | undefined;
-  /** The proposer leads the log from now on. Otherwise, the log is closed. */
+  /** True if the ballot's proposer leads the log from now on. If false, the log becomes CLOSED. */
   lead: boolean;
 }
 
-/** A vote for [first, first + count). */
+/** A vote for the slots [first, first + count). */
 export interface VoteRecord {
   log: string;
   ballot: Ballot | undefined;
@@ -105,33 +105,36 @@ export interface ResignRecord {
   ballot: Ballot | undefined;
 }
 
-/** All slots below are chosen, and their votes may be dropped. This record is durable before they are. */
+/** All slots below `floor` are chosen, and their votes may be dropped. This record is made durable before any are. */
 export interface FloorRecord {
   log: string;
   floor: number;
 }
 
-/** A log was ended. Nothing else of it is kept, and its name is not used again. */
+/** A log was ended (deleted). Only a tombstone remains, and its name is never used again. */
 export interface EndedRecord {
   log: string;
 }
 
 /** Logs that were ended earlier. */
 export interface TombstonesRecord {
-  /** Of each log, the first 16 bytes of the SHA-256 of its name. */
+  /** The concatenated tombstones. Each is the first 16 bytes of the SHA-256 of a log's name. */
   tombstones: Uint8Array;
 }
 
-/** A learner has come with this disk, which takes the place of any that it had before. It may hold values that are trimmed. */
+/**
+ * A learner has connected with this disk, which replaces any earlier disk of that learner. It may store values that
+ * acceptors have trimmed.
+ */
 export interface LearnerRecord {
   learner: number;
-  /** 16 bytes. */
+  /** The disk id, 16 bytes. */
   learnerDisk: Uint8Array;
 }
 
-/** A learner's disk no longer counts as a holder of values. */
+/** A learner's disk no longer counts as a copy of any value. */
 export interface ForgetRecord {
-  /** 16 bytes. */
+  /** The disk id, 16 bytes. */
   learnerDisk: Uint8Array;
 }
 
@@ -148,18 +151,24 @@ export interface LogRecord {
   voted?: Ballot | undefined;
   watermark: number;
   floor: number;
-  /** The log is open for fast voting at `promised`, from this slot on. Absent: it is not, or only at ballot zero. */
+  /**
+   * The first slot from which the log is open for fast voting at `promised`. Absent if it is not open, or open only at
+   * ballot zero.
+   */
   openFrom?: number | undefined;
 }
 
-/** What an acceptor stores beside its journal about disks and starts (R5). */
+/**
+ * The file `roster` beside the journal: the disk ids of all acceptors, and the process starts that are used to detect a
+ * rolled-back disk (R5).
+ */
 export interface RosterRecord {
   state: RosterState;
-  /** The roster, in the order of the acceptors. Empty while the state is NONE. */
+  /** The disk of each acceptor, ordered by acceptor id. Empty while the state is NONE. */
   members: RosterMember[];
   /** The number of this disk's latest start, 0 before the first. */
   start: number;
-  /** Its records of the other acceptors, in their order. */
+  /** The last known start and journal position of each other acceptor, ordered by id. */
   remembered: RememberedAcceptor[];
   /** This disk's latest starts, oldest first. */
   starts: OwnStart[];
@@ -168,13 +177,13 @@ export interface RosterRecord {
 export interface OwnStart {
   start: number;
   draw: number;
-  /** Where the journal ended when this start began. Absent: it was empty. */
+  /** The last journal position when this start began. Absent if the journal was empty. */
   position?: number | undefined;
 }
 
 export interface RosterMember {
   acceptor: number;
-  /** 16 bytes. */
+  /** The disk id, 16 bytes. */
   disk: Uint8Array;
 }
 
@@ -190,24 +199,30 @@ export interface RememberedAcceptor {
 export interface ConfigurationRecord {
   /** Encoded synod.v1.Configuration messages, the newest last. Empty before the first change. */
   history: Uint8Array[];
-  /** The journals that this disk has. Without a history, it has that of the first configuration. */
+  /** The journals on this disk. While `history` is empty, the disk has only the journal of the first configuration. */
   journals: JournalRecord[];
-  /** Its promise and its vote on the successor of the newest configuration. Absent: none. */
+  /**
+   * The ballots of this acceptor's promise and vote in the decree on the next configuration or list of members. Absent:
+   * none.
+   */
   promised?: Ballot | undefined;
   voted?:
     | Ballot
     | undefined;
-  /** The value of the vote: an encoded synod.v1.Configuration, or else an encoded synod.v1.MemberList. */
+  /**
+   * The value voted for: either an encoded synod.v1.Configuration in `successor`, or an encoded synod.v1.MemberList in
+   * `next_members`.
+   */
   successor: Uint8Array;
   nextMembers: Uint8Array;
-  /** An encoded synod.v1.MemberList: the newest that is known to be chosen. Empty before the first. */
+  /** The newest list of members known to be chosen, as an encoded synod.v1.MemberList. Empty before the first. */
   members: Uint8Array;
 }
 
 export interface JournalRecord {
-  /** The number of its configuration. */
+  /** The number of the journal's configuration. */
   number: number;
-  /** It has inherited all logs. */
+  /** True once all logs have been copied from the previous configuration. */
   complete: boolean;
 }
 

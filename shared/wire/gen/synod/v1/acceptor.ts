@@ -17,13 +17,13 @@ export const protobufFileName = "synod/v1/acceptor.proto";
 /** The purpose of a Prepare. */
 export const Purpose = {
   PURPOSE_UNSPECIFIED: 0,
-  /** PURPOSE_LEAD - To lead the log. No other Prepare makes the sender a leader. */
+  /** PURPOSE_LEAD - To become the log's leader. Only this purpose makes the sender a leader. */
   PURPOSE_LEAD: 1,
-  /** PURPOSE_DECREE - Basic Paxos on one slot, by any proposer. */
+  /** PURPOSE_DECREE - To run Basic Paxos on one slot. Any proposer may do so. */
   PURPOSE_DECREE: 2,
-  /** PURPOSE_FINISH - To complete slots that have votes but that no proposer seems to complete. */
+  /** PURPOSE_FINISH - To get slots chosen that have votes, but whose proposer seems to have given up. */
   PURPOSE_FINISH: 3,
-  /** PURPOSE_OPEN - To open the log for fast voting at this fast ballot. No other Prepare has a fast ballot. */
+  /** PURPOSE_OPEN - To open the log for fast voting. Only this purpose uses a fast ballot. */
   PURPOSE_OPEN: 4,
 } as const;
 
@@ -39,31 +39,31 @@ export namespace Purpose {
 
 export const RejectReason = {
   REJECT_REASON_UNSPECIFIED: 0,
-  /** REJECT_REASON_BALLOT - `promised` is a higher ballot that was promised or voted at. */
+  /** REJECT_REASON_BALLOT - The acceptor has promised, or voted at, a higher ballot, which is in `promised`. */
   REJECT_REASON_BALLOT: 1,
-  /** REJECT_REASON_LED - The acceptor received a message from the log's leader within its grace period. */
+  /** REJECT_REASON_LED - The log has a live leader: the acceptor received a message from it within the grace period. */
   REJECT_REASON_LED: 2,
   /** REJECT_REASON_FLOOR - The slots are below `floor`, so they are chosen and trimmed. Read them from a learner. */
   REJECT_REASON_FLOOR: 3,
-  /** REJECT_REASON_SPACE - The journal (`journal.bytes.max`) or its disk is full, or this log has used its part of it: learners hold too little of the log. */
+  /**
+   * REJECT_REASON_SPACE - The journal (`journal.bytes.max`) or its disk is full, or this log has used up its quota because learners have not
+   * stored enough of it for trimming.
+   */
   REJECT_REASON_SPACE: 4,
-  /** REJECT_REASON_LOGS - The limit on the number of logs is reached. */
+  /** REJECT_REASON_LOGS - A new log would exceed `logs.max`. */
   REJECT_REASON_LOGS: 5,
   /** REJECT_REASON_ROUND - The round is above 2^52. */
   REJECT_REASON_ROUND: 6,
-  /** REJECT_REASON_BUSY - Too many requests are waiting. */
+  /** REJECT_REASON_BUSY - Too many requests are waiting for the acceptor's disk. */
   REJECT_REASON_BUSY: 7,
   /**
    * REJECT_REASON_CONFLICT - This acceptor voted for another value at the same ballot. At a fast ballot, this is a collision, and `voted` is that value.
    * At a classic ballot, the sender has broken R2.
    */
   REJECT_REASON_CONFLICT: 8,
-  /**
-   * REJECT_REASON_AHEAD - The Accept ends more than 65,536 slots above the greatest watermark that the acceptor or the Accept names, or above slot
-   * 2^52.
-   */
+  /** REJECT_REASON_AHEAD - The Accept ends more than 65,536 slots above both the acceptor's watermark and its own, or above slot 2^52. */
   REJECT_REASON_AHEAD: 9,
-  /** REJECT_REASON_NOT_OPEN - The fast ballot is not open at this slot. */
+  /** REJECT_REASON_NOT_OPEN - This slot is not open for voting at this fast ballot. */
   REJECT_REASON_NOT_OPEN: 10,
 } as const;
 
@@ -107,16 +107,16 @@ export interface Prepare {
   ballot:
     | Ballot
     | undefined;
-  /** Report the votes of [from, to). */
+  /** The promise reports the acceptor's votes for the slots [from, to). */
   from: number;
-  /** Absent: all from `from` on. */
+  /** Absent: all slots from `from` on. */
   to?: number | undefined;
   purpose: Purpose;
-  /** If the acceptor's own watermark is above `from`, report from there (R10). */
+  /** If true and the acceptor's watermark is above `from`, the report begins at that watermark instead (R10). */
   fromWatermark: boolean;
-  /** Overrides a leader's grace period. Allowed once per 10 s and log. */
+  /** Get a promise even though the current leader's grace period is running. Allowed once per log every 10 s. */
   override: boolean;
-  /** Asks only whether the acceptor would promise the ballot. Nothing changes. */
+  /** A dry run (pre-vote): asks whether the acceptor would promise the ballot, and changes nothing. */
   ask: boolean;
 }
 
@@ -132,7 +132,10 @@ export interface VoteRange {
   values: Uint8Array;
 }
 
-/** Reports every vote of [from, until). A slot outside this range is unknown, never free (R10). */
+/**
+ * The acceptor's promise, with all its votes for the slots [from, until). A slot outside that range must be treated as
+ * unknown, never as having no vote (R10).
+ */
 export interface Promised {
   log: string;
   ballot:
@@ -141,13 +144,14 @@ export interface Promised {
   /** The first slot of the report: the requested one, or the floor or watermark if that is greater. */
   from: number;
   /**
-   * The end of the report. Absent: there are no votes from there on, even beyond the requested end. If it is below the requested
-   * end, the votes did not fit into one answer; ask again from here.
+   * The end of the report, exclusive. Absent if the acceptor has no further votes at all, even beyond the requested
+   * end. A value below the requested end means that the votes did not fit into one message; send the Prepare again from
+   * here.
    */
   until?:
     | number
     | undefined;
-  /** In the order of their slots. Slots in the range without a vote are free at this acceptor. */
+  /** Ordered by slot. This acceptor has no vote in any other slot of the range. */
   votes: VoteRange[];
   /** The greatest slot that this acceptor ever voted in, even above the range. Absent: none. */
   highest?: number | undefined;
@@ -155,7 +159,7 @@ export interface Promised {
   floor: number;
 }
 
-/** The answer to a Prepare with `ask`: the acceptor would promise the ballot now. */
+/** The positive reply to a Prepare with `ask`: the acceptor would promise the ballot now. */
 export interface WouldPromise {
   log: string;
   ballot: Ballot | undefined;
@@ -163,7 +167,10 @@ export interface WouldPromise {
   watermark: number;
 }
 
-/** A refusal describes the state of the log at this acceptor, so that the proposer knows how to continue. */
+/**
+ * Refuses a Prepare or Accept. It includes the log's state at this acceptor, so that the proposer can decide how to
+ * continue.
+ */
 export interface Rejected {
   log: string;
   /** The ballot that was refused. */
@@ -173,7 +180,7 @@ export interface Rejected {
   /** The first slot of the refused Accept. Absent for a Prepare. */
   first?: number | undefined;
   reason: RejectReason;
-  /** The greatest ballot that this acceptor promised for this log, or voted at in these slots or above. */
+  /** The highest ballot that this acceptor has promised in this log, or has voted at in these or later slots. */
   promised: Ballot | undefined;
   state: LogState;
   /** The proposer that owns `promised`, if it leads the log. */
@@ -185,11 +192,14 @@ export interface Rejected {
   voted?:
     | Uint8Array
     | undefined;
-  /** With FLOOR: the log was ended. All its values are gone, and no acceptor takes part in a log of that name again. */
+  /** With reason FLOOR: the log was ended (deleted). Its values are gone, and acceptors refuse its name for ever. */
   ended: boolean;
 }
 
-/** At a fast ballot, any proposer may send an Accept, with one value. */
+/**
+ * Asks the acceptor to vote for values in consecutive slots. At a fast ballot, any proposer may send it, with a single
+ * value.
+ */
 export interface Accept {
   log: string;
   ballot: Ballot | undefined;
@@ -198,19 +208,23 @@ export interface Accept {
   count: number;
   /** One encoded Values message. Acceptors store and forward exactly these bytes. */
   values: Uint8Array;
-  /** All slots below are chosen, as far as the sender knows. */
+  /** All slots below this one are chosen, as far as the sender knows. */
   watermark: number;
-  /** Only from a leader: the slots from here up to the watermark were chosen at this ballot. */
+  /** Set only by a leader: the slots [chosen_from, watermark) were chosen at this ballot. */
   chosenFrom?:
     | number
     | undefined;
-  /** The learners that wait for these votes, which therefore leave at once. Learner n has bit n modulo 31. */
+  /**
+   * A bit mask of the learners that wait for these votes, and are sent them without batching. Learner n has bit n
+   * modulo 31.
+   */
   awaitedBy: number;
 }
 
 /**
- * A proposer has counted a phase-2 quorum for the slots [from, to) at this classic ballot, in the configuration of the stream. So one vote
- * at this ballot is enough for a learner (R9). Acceptors keep the last few of each log in memory, and pass them on in Fetched.
+ * A proposer's statement that it counted a phase-2 quorum for the slots [from, to) at this classic ballot, in the
+ * stream's configuration. A learner then needs only one vote at this ballot to know the value (R9). Acceptors keep the
+ * last few statements for each log in memory, and pass them on in Fetched.
  */
 export interface ChosenAt {
   ballot: Ballot | undefined;
@@ -224,21 +238,25 @@ export interface Accepted {
   ballot: Ballot | undefined;
   first: number;
   count: number;
-  /** At a fast ballot: identifies the value, as in Votes. Absent at classic ballots. */
+  /** At a fast ballot, the hash that identifies the value (see Votes.identities). Absent at classic ballots. */
   identity?:
     | Uint8Array
     | undefined;
-  /** At a fast ballot, sent to the proposer that opened it, if another proposer sent the Accept: the Entry that was voted for. */
+  /**
+   * The Entry that was voted for. Set only at a fast ballot, in the copy for the proposer that opened the ballot, when
+   * another proposer sent the Accept.
+   */
   voted?:
     | Uint8Array
     | undefined;
-  /** At a fast ballot: all slots below are chosen, as far as this acceptor knows. */
+  /** Set at a fast ballot: all slots below this one are chosen, as far as this acceptor knows. */
   watermark?: number | undefined;
 }
 
 /**
- * A phase-1 quorum promised this fast ballot and has no votes from `from` on, nor a watermark or floor above it. So any proposer
- * may propose a value there, as long as this ballot is the log's promise.
+ * Opens a log for fast voting (the "any" message of Fast Paxos). The sender has found that a phase-1 quorum promised
+ * this fast ballot, with no votes from `from` on and no watermark or floor above it. Any proposer may then propose in
+ * those slots, as long as this ballot is the log's promise.
  */
 export interface Any {
   log: string;
@@ -246,19 +264,19 @@ export interface Any {
   from: number;
 }
 
-/** The answer to Any: the log is open for fast voting at this ballot, and this is durable. */
+/** The reply to Any: the acceptor has durably opened the log for fast voting at this ballot. */
 export interface Opened {
   log: string;
   ballot: Ballot | undefined;
 }
 
-/** The leader steps down: its grace period ends, and the log is closed. */
+/** The leader steps down. Its grace period ends, and the log's state becomes CLOSED. */
 export interface Resign {
   log: string;
   ballot: Ballot | undefined;
 }
 
-/** The watermark, if no Accept carries it. */
+/** Sends the watermark by itself, when there is no Accept to carry it. */
 export interface Tell {
   log: string;
   watermark: number;
@@ -282,8 +300,8 @@ export interface SessionRequest {
   /** Only in the first frame: the proposer's setting `zone`. Empty: none. */
   zone: string;
   /**
-   * Any number above 0, about once a second. The acceptor sends it back, so that the sender can tell people the time of a round trip.
-   * Only a learner's readiness depends on pulses, and they may be left out.
+   * A heartbeat: any number above 0, sent about once a second. The acceptor echoes it, so that the sender can report
+   * the round-trip time. Pulses are optional; only a learner's readiness depends on them.
    */
   pulse?: number | undefined;
 }
@@ -303,17 +321,17 @@ export interface SessionResponse {
   /** Only in the first frame. */
   welcome: Welcome | undefined;
   messages: FromAcceptor[];
-  /** Only in the last frame: the stream's configuration is closed, and this is the newest one (R17). */
+  /** Only in the last frame, if the stream ends because its configuration was replaced: the newest configuration (R17). */
   configuration?:
     | Configuration
     | undefined;
-  /** The newest list of members that is chosen (R18): with the welcome, and after each change. */
+  /** The newest chosen list of members (R18). Sent with the welcome, and after each change. */
   members?:
     | MemberList
     | undefined;
   /**
-   * Only on a stream that has brought a pulse: that pulse, or 0 while no further one comes. So a cut in one direction can be told from
-   * a cut in both. It may have a frame of its own, or share one.
+   * The echo of SessionRequest.pulse. If pulses stop arriving, the acceptor keeps sending 0, so that a one-way
+   * partition can be told from a full one. Never sent before the first pulse. It may share a frame with other messages.
    */
   pulse?: number | undefined;
 }
@@ -333,13 +351,16 @@ export interface Welcome {
   acceptor: number;
   /** 16 random bytes, generated when the disk was first used. */
   disk: Uint8Array;
-  /** This start, and the newest durable journal position. */
+  /** The acceptor's current start, and its newest durable journal position. */
   now:
     | Remembered
     | undefined;
-  /** The complete roster. Learners and proposers keep the first one that they hear (R5). */
+  /** The disk ids of all acceptors. Learners and proposers remember the first roster that they receive (R5). */
   roster: RosterMember[];
-  /** As `Header.protocol`. Proposers and learners do not use an acceptor with another number. */
+  /**
+   * The acceptor's protocol version (see `Header.protocol`). Proposers and learners do not use an acceptor with a
+   * different one.
+   */
   protocol?: number | undefined;
 }
 
@@ -348,22 +369,28 @@ export interface FollowHello {
     | Header
     | undefined;
   /**
-   * 16 random bytes, generated when the learner's disk was first used. Acceptors count each learner once as a holder of values,
-   * with its latest disk (R10).
+   * The learner's disk id: 16 random bytes, generated when the disk was first used. When acceptors count the copies of
+   * a value, each learner counts once, with its latest disk (R10).
    */
   learnerDisk: Uint8Array;
-  /** Whether live votes include their values. */
+  /** Whether the learner wants live votes from this acceptor to include their values. */
   values: boolean;
-  /** The learner's durable record of this acceptor. Absent: none. */
+  /**
+   * The start and journal position that the learner last stored for this acceptor, to detect a rolled-back disk.
+   * Absent: none.
+   */
   remembered:
     | Remembered
     | undefined;
   /**
-   * The acceptor that the learner means to reach, by its configuration: another one refuses the stream, and has nothing to do with the
-   * record.
+   * The id of the acceptor that the learner expects at this address. A different acceptor refuses the stream, and
+   * ignores `remembered`.
    */
   acceptor: number;
-  /** The roster that the learner's disk has learned from. An acceptor with another one refuses the stream (R5). Empty: none yet. */
+  /**
+   * The roster of the acceptors from which this learner's data came. An acceptor with a different one refuses the
+   * stream (R5). Empty: none yet.
+   */
   roster: RosterMember[];
   /** The learner's setting `zone`. Empty: none. */
   zone: string;
@@ -375,7 +402,7 @@ export interface FollowRequest {
   /** Only in the first frame. */
   hello: FollowHello | undefined;
   messages: FromLearner[];
-  /** As SessionRequest.pulse. */
+  /** A heartbeat; see SessionRequest.pulse. */
   pulse?: number | undefined;
 }
 
@@ -397,37 +424,47 @@ export interface Fetch {
   values: boolean;
 }
 
-/** Whether live votes of this acceptor include their values. One acceptor sends values, the others only votes. */
+/**
+ * Changes whether this acceptor's live votes include their values. A learner asks one acceptor for values, and the
+ * others for votes only.
+ */
 export interface Wish {
   values: boolean;
 }
 
 /**
- * Whether a read, a watch or a subscriber waits for the votes of a log at the learner. Then they leave at once; an acceptor may
- * gather other votes for some milliseconds. It replaces what this stream has said of the log before.
+ * Tells the acceptor whether a read, watch or subscriber at the learner is waiting for a log. If `all` is true, that
+ * log's votes are sent at once; otherwise they may be batched for some milliseconds. Each message replaces the previous
+ * one for the same log and stream.
  */
 export interface Awaited {
   log: string;
   all: boolean;
 }
 
-/** What the learner's disk holds, durably. */
+/** Reports how much of a log the learner has durably stored, so that acceptors can trim it. */
 export interface Held {
   log: string;
-  /** All slots below. */
+  /** All slots below this one are on the learner's disk. */
   held: number;
-  /** All slots below are held, with a state digest that another learner shares. */
+  /** All slots below this one are on disk, and another learner has confirmed their state digest. */
   agreed: number;
-  /** A command that is chosen ended the log: nobody needs its votes any more, and its name is not to be used again. */
+  /** A chosen command has ended (deleted) the log. Its votes are no longer needed, and its name must not be used again. */
   ended: boolean;
-  /** The log is stopped at this learner, and no copy can mend it: it will hold no more until an operator acts. */
+  /**
+   * The log is stopped at this learner and cannot be repaired by copying. `held` will not advance until an operator
+   * acts.
+   */
   stopped: boolean;
 }
 
-/** Asks for the end of a log. It may serve only reads that arrived before it was sent. */
+/**
+ * Asks for the end of a log, as the read index of linearizable reads. The answer is valid only for reads that arrived
+ * before this was sent.
+ */
 export interface TipQuestion {
   log: string;
-  /** Returned in the answer. */
+  /** Chosen by the learner, and returned in the Tip. */
   id: number;
 }
 
@@ -442,15 +479,15 @@ export interface FollowResponse {
    */
   position?: number | undefined;
   messages: ToLearner[];
-  /** Only in the last frame: the stream's configuration is closed, and this is the newest one (R17). */
+  /** Only in the last frame, if the stream ends because its configuration was replaced: the newest configuration (R17). */
   configuration?:
     | Configuration
     | undefined;
-  /** As SessionResponse.members. A learner sends `Held` only to an acceptor that has shown a list as new as its own. */
+  /** See SessionResponse.members. A learner sends `Held` only to an acceptor whose list is at least as new as its own. */
   members?:
     | MemberList
     | undefined;
-  /** As SessionResponse.pulse. */
+  /** The echo of a heartbeat; see SessionResponse.pulse. */
   pulse?: number | undefined;
 }
 
@@ -461,7 +498,7 @@ export interface ToLearner {
   } | undefined;
 }
 
-/** Durable votes for [first, first + count) at one ballot. */
+/** Durable votes for the slots [first, first + count), all at one ballot. */
 export interface Votes {
   log: string;
   ballot: Ballot | undefined;
@@ -481,21 +518,21 @@ export interface Votes {
 }
 
 /**
- * How far a log reaches at this acceptor. Sent for every log when a learner connects, and for votes that the learner was too slow
- * to receive.
+ * The extent of a log at this acceptor. Sent for every log when a learner connects, and for each log whose votes were
+ * dropped because the learner was too slow.
  */
 export interface Head {
   log: string;
   highest?: number | undefined;
   watermark: number;
   floor: number;
-  /** This acceptor has durably dropped the log, because learners said that it was ended. */
+  /** This acceptor has durably deleted the log, because learners reported that it was ended. */
   ended: boolean;
 }
 
 /**
- * All votes that this acceptor holds in [from, until) were in the Votes before this message. Slots below `floor` were trimmed:
- * they are chosen, and learners have them.
+ * Ends the response to a Fetch: all of this acceptor's votes in [from, until) were sent in the preceding Votes
+ * messages. Slots below `floor` are chosen and trimmed, and must be copied from another learner.
  */
 export interface Fetched {
   log: string;
@@ -504,7 +541,7 @@ export interface Fetched {
   highest?: number | undefined;
   watermark: number;
   floor: number;
-  /** What proposers have said of the requested slots. */
+  /** The ranges among the requested slots that proposers have reported as chosen. */
   chosen: ChosenAt[];
 }
 
@@ -515,21 +552,24 @@ export interface Tip {
   tip?:
     | number
     | undefined;
-  /** Only for the id 0, which learners use for probes: the acceptor has not inherited all logs yet, so it has not named them all. */
+  /**
+   * Set only for id 0, which learners use for probes: the acceptor is still copying logs after a reconfiguration, so it
+   * has not sent a Head for every log.
+   */
   incomplete?: boolean | undefined;
 }
 
 /** A learner that an acceptor has durably recorded, with its latest disk. It counts only while it is on the list of members. */
 export interface RecordedLearner {
   learner: number;
-  /** 16 bytes. */
+  /** The learner's disk id, 16 bytes. */
   learnerDisk: Uint8Array;
 }
 
 /** The disk of each acceptor. */
 export interface Roster {
   state: RosterState;
-  /** In the order of the acceptors. Empty while the state is NONE. */
+  /** Ordered by acceptor id. Empty while the state is NONE. */
   members: RosterMember[];
 }
 
@@ -542,12 +582,12 @@ export interface RosterMember {
 export interface Introduction {
   acceptor: number;
   disk: Uint8Array;
-  /** This start, and the newest durable journal position. */
+  /** The acceptor's current start, and its newest durable journal position. */
   now: Remembered | undefined;
   roster: Roster | undefined;
 }
 
-/** A log at an acceptor, and what it retains. */
+/** The state of one log at an acceptor. */
 export interface AcceptorLog {
   log: string;
   state: LogState;
@@ -559,11 +599,11 @@ export interface AcceptorLog {
   highest?: number | undefined;
   watermark: number;
   floor: number;
-  /** What each known learner disk holds of the log. */
+  /** How much of the log each known learner disk has stored. */
   holders: HolderReport[];
   /**
-   * For people: what keeps the floor from rising, for example "slots 512 to 900: held by 1 of 2 learner disks". Empty if nothing
-   * more can be dropped.
+   * A human-readable reason why the floor cannot rise, for example "slots 512 to 900: held by 1 of 2 learner disks".
+   * Empty if nothing holds it back.
    */
   keptBecause: string;
   /** Time since the last message from the leader. Absent if the log has no leader. */
@@ -592,23 +632,26 @@ export interface JournalStatus {
   synced?: number | undefined;
   bytes: number;
   bytesMax: number;
-  /** False: new slots are refused with RESOURCE_EXHAUSTED. */
+  /** If false, new slots are refused with RESOURCE_EXHAUSTED. */
   hasRoom: boolean;
-  /** For people: what keeps the oldest segment from being deleted. */
+  /** A human-readable description of the log that most prevents trimming the journal. */
   keptBecause: string;
-  /** How long a sync takes now, in microseconds: the median of the last three, or the age of one that is overdue. Absent: too few yet. */
+  /**
+   * The current sync latency in microseconds: the median of the last three syncs, or the age of an overdue one. Absent
+   * until three have completed.
+   */
   syncUs?:
     | number
     | undefined;
-  /** Logs that have used their parts of the journal, and get no new slots: the first 100 by name. */
+  /** Logs that have used up their quota of the journal, and get no new slots: the first 100 by name. */
   refusedLogs: string[];
   /** How many learners must hold a slot before this acceptor trims it. */
   holders: number;
   /** The number of learners on the list of members, connected or not. */
   learners: number;
   /**
-   * How many connected learners hold all trimmed slots of a log, for the log where they are fewest. Absent while the acceptor
-   * is still inheriting logs from the configuration before.
+   * How many connected learners store all trimmed slots of a log, for the log with the fewest. Absent while the
+   * acceptor is still copying logs from the previous configuration.
    */
   copies?: number | undefined;
 }

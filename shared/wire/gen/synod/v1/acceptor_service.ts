@@ -67,19 +67,25 @@ export interface InitialiseRequest {
   header:
     | Header
     | undefined;
-  /** The acceptor takes it only if it has none, and its own disk is named. Empty: the caller only asks. */
+  /**
+   * The roster to store. The acceptor stores it only if it has none yet and its own disk is on it. If empty, the call
+   * is only a query.
+   */
   roster: RosterMember[];
 }
 
 export interface InitialiseResponse {
   acceptor: number;
-  /** 16 bytes. */
+  /** The acceptor's disk id, 16 bytes. */
   disk: Uint8Array;
-  /** The first acceptors, as its settings name them. */
+  /** The acceptor ids of the first configuration, from this acceptor's settings. */
   acceptors: number[];
-  /** Its disk holds a roster, pending or complete. One that this request has brought may not be durable yet, and then does not count. */
+  /**
+   * Whether a roster, pending or complete, is durable on this disk. It may still be false for the roster in this very
+   * request.
+   */
   hasRoster: boolean;
-  /** It knows a configuration, so the cluster exists. */
+  /** Whether the acceptor knows a configuration, which means that the cluster has formed. */
   isFormed: boolean;
 }
 
@@ -94,13 +100,13 @@ export interface IntroduceResponse {
     | Introduction
     | undefined;
   /**
-   * Its durable record of the acceptor that asks, including this request. Absent: there is none, because it has no roster yet or
-   * the other acceptor's disk is not on it.
+   * The responder's durable record of the caller, updated by this request. Absent if the responder has no roster yet,
+   * or the caller's disk is not on it.
    */
   remembered: Remembered | undefined;
 }
 
-/** As ForgetLearnerRequest. */
+/** See ForgetLearnerRequest for the fields. */
 export interface ForgetRequest {
   header: Header | undefined;
   learnerDisk: Uint8Array;
@@ -108,7 +114,7 @@ export interface ForgetRequest {
   learner: number;
 }
 
-/** As ForgetLearnerResponse. */
+/** See ForgetLearnerResponse for the fields. */
 export interface ForgetResponse {
   lost: string[];
   learnerDisk: Uint8Array;
@@ -121,19 +127,22 @@ export interface ForgetResponse {
 export interface ExcuseRequest {
   header: Header | undefined;
   learners: number[];
-  /** The list without them. */
+  /** The list of members after `learners` are removed. */
   after: MemberList | undefined;
   needed: Needed;
 }
 
 export interface ExcuseResponse {
-  /** It waited for one of these learners. */
+  /** Whether the acceptor was waiting for one of these learners after a restart, and has stopped waiting. */
   freed: boolean;
-  /** False while it takes no part or copies logs: it then does not know what learners hold. */
+  /**
+   * False while the acceptor does not vote or is still copying logs, because it then does not know what the learners
+   * store.
+   */
   canJudge: boolean;
-  /** For people: why the learners must stay. Empty: they may leave. */
+  /** A human-readable reason why the learners must stay. Empty if they may be removed. */
   objection: string;
-  /** For people: what only they may hold, one line per log. */
+  /** The slots that may exist only on these learners, as one human-readable line per log. */
   lost: string[];
 }
 
@@ -149,7 +158,7 @@ export interface AcceptorServiceStatusResponse {
   introduction:
     | Introduction
     | undefined;
-  /** False: it does not promise, vote or answer reads yet; `silent_because` gives the reason. */
+  /** Whether the acceptor promises, votes and answers reads. If false, `silent_because` gives the reason. */
   speaks: boolean;
   silentBecause: string;
   journal: JournalStatus | undefined;
@@ -160,12 +169,15 @@ export interface AcceptorServiceStatusResponse {
   activity:
     | Activity
     | undefined;
-  /** The reason for programs, such as `empty-disk`, `lost-disk` or `disk-stalled`; absent while it speaks. */
+  /**
+   * The machine-readable form of `silent_because`, such as `empty-disk`, `lost-disk` or `disk-stalled`. Absent while
+   * the acceptor votes.
+   */
   refusal?: string | undefined;
   members:
     | MemberList
     | undefined;
-  /** All zones of that list. Empty while this acceptor takes no part, or copies logs. */
+  /** The status of each zone in `members`. Empty while this acceptor does not vote, or is still copying logs. */
   zones: ZoneStatus[];
 }
 
@@ -173,21 +185,21 @@ export interface AcceptorServiceLogsRequest {
   header:
     | Header
     | undefined;
-  /** Only this log. */
+  /** If set, return only this log. */
   log: string;
-  /** Only names after this one. */
+  /** For paging: return only logs whose names sort after this one. */
   after: string;
-  /** 0: the server's maximum. */
+  /** The maximum number of logs to return. 0: the server's maximum. */
   limit: number;
-  /** Includes Synod's internal logs. */
+  /** Whether to include Synod's internal logs. */
   all: boolean;
 }
 
 export interface AcceptorServiceLogsResponse {
   logs: AcceptorLog[];
-  /** There are more logs after the last of these. Only on a full page. */
+  /** Whether more logs follow. Set only on a full page. */
   more: boolean;
-  /** The number of all its logs, whatever was asked for. */
+  /** The number of logs at this acceptor, regardless of the request's filters. */
   total: number;
   /** The setting `logs.max`. */
   totalMax: number;
@@ -1670,7 +1682,7 @@ export const AcceptorServiceService = {
     responseSerialize: (value: AcceptResponse): Buffer => Buffer.from(AcceptResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): AcceptResponse => AcceptResponse.decode(value),
   },
-  /** Both phases and a leader's other messages, pipelined, for as long as the proposer runs. */
+  /** A proposer's long-lived stream, which pipelines both phases and a leader's other messages. */
   session: {
     path: "/synod.v1.AcceptorService/Session" as const,
     requestStream: true as const,
@@ -1680,7 +1692,7 @@ export const AcceptorServiceService = {
     responseSerialize: (value: SessionResponse): Buffer => Buffer.from(SessionResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): SessionResponse => SessionResponse.decode(value),
   },
-  /** Votes to a learner as they become durable, and the learner's questions. */
+  /** A learner's long-lived stream, which carries votes as they become durable, and the learner's requests. */
   follow: {
     path: "/synod.v1.AcceptorService/Follow" as const,
     requestStream: true as const,
@@ -1690,7 +1702,10 @@ export const AcceptorServiceService = {
     responseSerialize: (value: FollowResponse): Buffer => Buffer.from(FollowResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): FollowResponse => FollowResponse.decode(value),
   },
-  /** The end of a log at this acceptor. A phase-1 quorum of answers bounds a linearizable read (R13). */
+  /**
+   * Returns the end of a log at this acceptor. The maximum over a phase-1 quorum is the read index of a linearizable
+   * read (R13).
+   */
   tip: {
     path: "/synod.v1.AcceptorService/Tip" as const,
     requestStream: false as const,
@@ -1700,7 +1715,7 @@ export const AcceptorServiceService = {
     responseSerialize: (value: TipResponse): Buffer => Buffer.from(TipResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): TipResponse => TipResponse.decode(value),
   },
-  /** For `synodctl init`: hands the first roster to an acceptor with an empty disk. Only an operator may call it. */
+  /** Used by `synodctl init` to give the first roster to an acceptor with an empty disk. Only an operator may call it. */
   initialise: {
     path: "/synod.v1.AcceptorService/Initialise" as const,
     requestStream: false as const,
@@ -1710,7 +1725,10 @@ export const AcceptorServiceService = {
     responseSerialize: (value: InitialiseResponse): Buffer => Buffer.from(InitialiseResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): InitialiseResponse => InitialiseResponse.decode(value),
   },
-  /** Acceptors introduce themselves to one another. Always answered. */
+  /**
+   * Exchanges disk ids, start numbers and journal positions between acceptors (R5). It is answered even before the
+   * acceptor may vote.
+   */
   introduce: {
     path: "/synod.v1.AcceptorService/Introduce" as const,
     requestStream: false as const,
@@ -1720,7 +1738,7 @@ export const AcceptorServiceService = {
     responseSerialize: (value: IntroduceResponse): Buffer => Buffer.from(IntroduceResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): IntroduceResponse => IntroduceResponse.decode(value),
   },
-  /** For LearnerService.ForgetLearner: has a learner taken off the list of members. */
+  /** Removes a learner from the list of members, on behalf of LearnerService.ForgetLearner. */
   forget: {
     path: "/synod.v1.AcceptorService/Forget" as const,
     requestStream: false as const,
@@ -1731,8 +1749,9 @@ export const AcceptorServiceService = {
     responseDeserialize: (value: Buffer): ForgetResponse => ForgetResponse.decode(value),
   },
   /**
-   * Before learners leave the list, every acceptor is asked whether the others hold what it has trimmed. One that waits for
-   * these learners after a restart no longer does (R5). That needs no quorum, and holds for this start.
+   * Sent to every acceptor before learners are removed from the list, to check that the remaining learners store what
+   * it has trimmed. A restarted acceptor that is waiting for these learners stops waiting (R5). That needs no quorum,
+   * and lasts until its next restart.
    */
   excuse: {
     path: "/synod.v1.AcceptorService/Excuse" as const,
@@ -1743,7 +1762,7 @@ export const AcceptorServiceService = {
     responseSerialize: (value: ExcuseResponse): Buffer => Buffer.from(ExcuseResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): ExcuseResponse => ExcuseResponse.decode(value),
   },
-  /** The state of the process and its journal. */
+  /** Returns the state of the process and its journal. */
   status: {
     path: "/synod.v1.AcceptorService/Status" as const,
     requestStream: false as const,
@@ -1755,7 +1774,7 @@ export const AcceptorServiceService = {
       Buffer.from(AcceptorServiceStatusResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): AcceptorServiceStatusResponse => AcceptorServiceStatusResponse.decode(value),
   },
-  /** The logs that it knows, by name, in pages. */
+  /** Lists the acceptor's logs, sorted by name, in pages. */
   logs: {
     path: "/synod.v1.AcceptorService/Logs" as const,
     requestStream: false as const,
@@ -1774,26 +1793,33 @@ export interface AcceptorServiceServer extends UntypedServiceImplementation {
   prepare: handleUnaryCall<PrepareRequest, PrepareResponse>;
   /** Phase 2. */
   accept: handleUnaryCall<AcceptRequest, AcceptResponse>;
-  /** Both phases and a leader's other messages, pipelined, for as long as the proposer runs. */
+  /** A proposer's long-lived stream, which pipelines both phases and a leader's other messages. */
   session: handleBidiStreamingCall<SessionRequest, SessionResponse>;
-  /** Votes to a learner as they become durable, and the learner's questions. */
+  /** A learner's long-lived stream, which carries votes as they become durable, and the learner's requests. */
   follow: handleBidiStreamingCall<FollowRequest, FollowResponse>;
-  /** The end of a log at this acceptor. A phase-1 quorum of answers bounds a linearizable read (R13). */
+  /**
+   * Returns the end of a log at this acceptor. The maximum over a phase-1 quorum is the read index of a linearizable
+   * read (R13).
+   */
   tip: handleUnaryCall<TipRequest, TipResponse>;
-  /** For `synodctl init`: hands the first roster to an acceptor with an empty disk. Only an operator may call it. */
+  /** Used by `synodctl init` to give the first roster to an acceptor with an empty disk. Only an operator may call it. */
   initialise: handleUnaryCall<InitialiseRequest, InitialiseResponse>;
-  /** Acceptors introduce themselves to one another. Always answered. */
+  /**
+   * Exchanges disk ids, start numbers and journal positions between acceptors (R5). It is answered even before the
+   * acceptor may vote.
+   */
   introduce: handleUnaryCall<IntroduceRequest, IntroduceResponse>;
-  /** For LearnerService.ForgetLearner: has a learner taken off the list of members. */
+  /** Removes a learner from the list of members, on behalf of LearnerService.ForgetLearner. */
   forget: handleUnaryCall<ForgetRequest, ForgetResponse>;
   /**
-   * Before learners leave the list, every acceptor is asked whether the others hold what it has trimmed. One that waits for
-   * these learners after a restart no longer does (R5). That needs no quorum, and holds for this start.
+   * Sent to every acceptor before learners are removed from the list, to check that the remaining learners store what
+   * it has trimmed. A restarted acceptor that is waiting for these learners stops waiting (R5). That needs no quorum,
+   * and lasts until its next restart.
    */
   excuse: handleUnaryCall<ExcuseRequest, ExcuseResponse>;
-  /** The state of the process and its journal. */
+  /** Returns the state of the process and its journal. */
   status: handleUnaryCall<AcceptorServiceStatusRequest, AcceptorServiceStatusResponse>;
-  /** The logs that it knows, by name, in pages. */
+  /** Lists the acceptor's logs, sorted by name, in pages. */
   logs: handleUnaryCall<AcceptorServiceLogsRequest, AcceptorServiceLogsResponse>;
 }
 

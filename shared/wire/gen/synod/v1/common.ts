@@ -51,11 +51,11 @@ export namespace Role {
 /** The state of a log at an acceptor. */
 export const LogState = {
   LOG_STATE_UNSPECIFIED: 0,
-  /** LOG_STATE_OPEN - Open for fast voting: at ballot zero, if there was never a Prepare, or at the fast ballot that is promised. */
+  /** LOG_STATE_OPEN - Open for fast voting: at ballot zero if the log has never had a Prepare, and otherwise at the promised fast ballot. */
   LOG_STATE_OPEN: 1,
-  /** LOG_STATE_CLOSED - There was a Prepare, but no proposer leads the log. */
+  /** LOG_STATE_CLOSED - A ballot is promised, but no proposer leads the log and it is not open for fast voting. */
   LOG_STATE_CLOSED: 2,
-  /** LOG_STATE_LED - The proposer that owns the promise leads it. */
+  /** LOG_STATE_LED - The proposer that owns the promised ballot leads the log. */
   LOG_STATE_LED: 3,
 } as const;
 
@@ -71,7 +71,7 @@ export namespace LogState {
 /** What a caller may conclude from a refusal. */
 export const Outcome = {
   OUTCOME_UNSPECIFIED: 0,
-  /** OUTCOME_NONE - The request had no effect and never will. It may be sent again as new. */
+  /** OUTCOME_NONE - The request had no effect and never will. It is safe to send it again as a new request. */
   OUTCOME_NONE: 1,
   /** OUTCOME_UNKNOWN - The request may have taken effect, or still may. It may be sent again with the same client, session and sequence number. */
   OUTCOME_UNKNOWN: 2,
@@ -120,34 +120,41 @@ export interface Header {
    */
   configuration: Uint8Array;
   role: Role;
-  /** The sender's number within its role, from 1 on. 0 for a client. */
+  /** The sender's id within its role, counted from 1. 0 for a client. */
   id: number;
-  /** The incarnation of a proposer or a learner: 8 random bytes, new at each start. A learner may leave it empty; other roles do. */
+  /**
+   * The incarnation of a proposer or learner: 8 random bytes, new for each process start. It is optional for a learner,
+   * and empty for other roles.
+   */
   incarnation: Uint8Array;
-  /** The number of that configuration. Absent: the first. A proposer or learner whose hello lacks it cannot follow a change. */
+  /**
+   * The number of the configuration in `configuration`. Absent: the first. A proposer or learner whose hello never sets
+   * it cannot follow a reconfiguration.
+   */
   configurationNumber?:
     | number
     | undefined;
   /**
-   * The protocol number of a member's build, at present 1. A member with another number is refused with FAILED_PRECONDITION.
-   * Releases up to 0.3.0 state none, which counts as 0. A client's number is never checked.
+   * The protocol version of the sender's build, currently 1. A member with a different version is refused with
+   * FAILED_PRECONDITION. Releases up to 0.3.0 send none, which counts as 0. A client's version is never checked.
    */
   protocol?: number | undefined;
 }
 
 /**
- * A record of an acceptor at another member: its last start, and the greatest journal position that it ever sent there. If the
- * acceptor's own disk is behind this record, the disk was rolled back, and the acceptor refuses to take part (R5).
+ * What another member remembers of an acceptor: its last start (run of its process), and the highest journal position
+ * that it has reported. If the acceptor's own disk is behind this record, the disk was rolled back, and the acceptor
+ * refuses to vote (R5).
  */
 export interface Remembered {
-  /** The number of the start, from 1 on. */
+  /** The number of the start, counted from 1. */
   start: number;
   /**
-   * A random number generated at that start, at most 2^53. It distinguishes two processes on copies of one disk, which reach the
-   * same start number.
+   * A random nonce generated at that start, at most 2^53. It distinguishes two processes that run on copies of one
+   * disk, and so reach the same start number.
    */
   draw: number;
-  /** Entries are counted from 0. Absent: no position was received. */
+  /** The journal position, which counts entries from 0. Absent if none was received. */
   position?: number | undefined;
 }
 
@@ -160,19 +167,22 @@ export interface Process {
   address: string;
   /** The reasons why it is not ready; empty if it is. */
   notReady: string[];
-  /** Faults can be injected into this process (the setting `faults`), so it is under test. */
+  /** Whether fault injection is enabled (the setting `faults`), which marks this process as under test. */
   faultsOn: boolean;
-  /** The active faults, one line each, for people; see fault.proto. */
+  /** The active injected faults, one human-readable line each; see fault.proto. */
   faults: string[];
-  /** The quorum system of this process, for people: "majority: any 2 of 3". */
+  /** The quorum system of this process, in human-readable form: "majority: any 2 of 3". */
   quorum: string;
-  /** The same as the value of the setting `quorum`, for programs: "majority", "sizes:3,2". Empty: not reported. */
+  /** The quorum system in the syntax of the setting `quorum`: "majority", "sizes:3,2". Empty: not reported. */
   quorumSetting: string;
   /** The newest configuration that this process knows. Absent: the first, which its settings name. */
   configuration?:
     | Configuration
     | undefined;
-  /** The same as `not_ready`, for programs: the names of the checks that fail, as in /readyz. "running": it is stopping. */
+  /**
+   * The machine-readable form of `not_ready`: the names of the failing checks, as in /readyz. The check "running" fails
+   * during shutdown.
+   */
   failedChecks: string[];
 }
 
@@ -200,12 +210,12 @@ export interface Tally {
 }
 
 /**
- * How often something happened, and how long it took. There is one count per bound, for durations up to this bound and above the
- * previous one, and one more for longer durations.
+ * A latency histogram. `counts[i]` counts the durations above `bounds_us[i - 1]` and up to `bounds_us[i]`. One extra
+ * count at the end is for longer durations.
  */
 export interface Times {
   name: string;
-  /** Microseconds, ascending. */
+  /** The upper bounds of the buckets, in microseconds, ascending. */
   boundsUs: number[];
   counts: number[];
 }
@@ -216,17 +226,23 @@ export interface Link {
   id: number;
   address: string;
   connected: boolean;
-  /** Time since the last message from it. Absent: there was none. */
+  /** Time since the last message from that member. Absent if there was none. */
   heardMsAgo?:
     | number
     | undefined;
-  /** Bytes waiting to be written to it. */
+  /** Bytes waiting to be sent to that member. */
   queuedBytes: number;
-  /** The last round trip, in microseconds. Absent: none was measured. Where it is present, a message is due about every second. */
+  /**
+   * The last round-trip time, in microseconds. Absent if none was measured. A link that has it expects a message about
+   * every second.
+   */
   roundTripUs?:
     | number
     | undefined;
-  /** Between two proposers or two learners: how often a message is due by this member's settings, in milliseconds. */
+  /**
+   * On a link between two proposers or two learners: the expected interval between messages, in milliseconds, according
+   * to this member's settings.
+   */
   intervalMs?: number | undefined;
 }
 

@@ -16,37 +16,46 @@ export const protobufFileName = "synod/v1/configuration.proto";
  * the acceptors of the one before.
  */
 export interface Configuration {
-  /** From 1 on. */
+  /** Configurations are numbered consecutively from 1. */
   number: number;
   /**
-   * 8 bytes. For the first configuration, see Header.configuration. For a later one, a hash of all other fields
-   * (`idOf` in shared/membership/configuration.ts).
+   * 8 bytes. For the first configuration, see Header.configuration. For a later one, it is a hash of all other fields,
+   * computed in shared/membership/configuration.ts.
    */
   id: Uint8Array;
-  /** The id of the configuration before. Empty in the first. */
+  /** The id of the previous configuration. Empty in the first. */
   previous: Uint8Array;
-  /** Empty, or 16 bytes in a configuration that an earlier release has stored. They mean nothing, but its id is a hash of them too. */
+  /**
+   * Empty, except for 16 bytes in a configuration stored by an earlier release. They have no meaning, but must be
+   * preserved because `id` covers them.
+   */
   origin: Uint8Array;
-  /** In the order of their ids. */
+  /** The acceptors, ordered by id. */
   members: ConfigurationMember[];
   /** The quorum system in its canonical form: "majority", "sizes:3,2,3". */
   quorum: string;
-  /** For people: who asked for it, and what changed. Empty in the first. */
+  /** Human-readable: who requested this configuration, and what changed. Empty in the first. */
   by: string;
   change: string;
   /** When it was proposed, in milliseconds since 1970. 0 in the first. */
   atMs: number;
-  /** The number of the list of members when it was chosen. An acceptor with an older list does not vote on a further change (R18). */
+  /**
+   * The number of the list of members that was current when this configuration was chosen. An acceptor with an older
+   * list does not vote on further changes (R18).
+   */
   memberList: number;
 }
 
 export interface ConfigurationMember {
   acceptor: number;
-  /** 16 bytes. */
+  /** The acceptor's disk id, 16 bytes. */
   disk: Uint8Array;
   /** host:port */
   address: string;
-  /** An operator has moved the acceptor to this address. Otherwise a member whose own settings list the acceptor uses those. */
+  /**
+   * True if an operator moved the acceptor to `address`, which then overrides all settings. Otherwise a member whose
+   * own settings list this acceptor uses the address from there.
+   */
   pinned: boolean;
 }
 

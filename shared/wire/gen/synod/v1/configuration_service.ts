@@ -16,33 +16,36 @@ export const protobufPackage = "synod.v1";
 
 export const protobufFileName = "synod/v1/configuration_service.proto";
 
-/** Where one acceptor stands. */
+/** An acceptor's state with respect to the newest configuration that it knows. */
 export interface Standing {
   acceptor: number;
-  /** 16 bytes. */
+  /** The acceptor's disk id, 16 bytes. */
   disk: Uint8Array;
   /** The number of the newest configuration that it knows; 0 for none. */
   number: number;
-  /** That configuration names this acceptor with this disk. Otherwise it is a spare: new, or removed. */
+  /** Whether that configuration names this acceptor with this disk. Otherwise it is a standby: new, or removed. */
   member: boolean;
-  /** It promises and votes in that configuration. */
+  /** Whether the acceptor promises and votes in that configuration. */
   speaks: boolean;
-  /** It has inherited all logs. In the first configuration, every member has. */
+  /** Whether it has copied all logs from the previous configuration. Always true for members of the first. */
   complete: boolean;
-  /** While it is not complete: how many of how many logs it has inherited in this start, in the order of their names. */
+  /** Progress while it is not complete: this process has copied `copied` of `logs` logs, in the order of their names. */
   copied: number;
   logs: number;
-  /** It still has the journal of the configuration before, which is closed. */
+  /** Whether it still has its journal of the previous, closed configuration. */
   holdsPrevious: boolean;
-  /** For people: why it does not speak, or why copying does not go on. */
+  /** A human-readable reason why it does not vote, or why copying has stalled. */
   trouble: string;
-  /** Its disk has less free space than the first segment of another journal takes. */
+  /** Whether its disk lacks the space for the first segment of another journal. */
   lacksSpace: boolean;
   /** The number of the newest list of members that it knows. */
   memberList: number;
   /** Its setting `zone`; empty for none. */
   zone: string;
-  /** The listed members that its settings no longer name, and that are not connected to it. */
+  /**
+   * The listed members that this acceptor wants to drop, because its settings no longer name them and they are not
+   * connected.
+   */
   unwanted: MemberName[];
 }
 
@@ -51,15 +54,18 @@ export interface GetRequest {
 }
 
 export interface GetResponse {
-  /** The last 32 at most, the newest last. Empty while the acceptors have not agreed on a roster. */
+  /** Up to the last 32 configurations, newest last. Empty until the acceptors have agreed on a roster. */
   history: Configuration[];
-  /** The acceptor that answers. */
+  /** The state of the responding acceptor. */
   standing:
     | Standing
     | undefined;
-  /** The other acceptors of the last two configurations that have just answered, on whatever disks. */
+  /**
+   * The state of the other acceptors of the last two configurations that just responded, even if their disk is not the
+   * expected one.
+   */
   others: Standing[];
-  /** A successor that has this acceptor's vote, and is not known to be chosen. */
+  /** A next configuration that this acceptor has voted for, but that is not known to be chosen. */
   proposed?: Configuration | undefined;
   members: MemberList | undefined;
 }
@@ -68,17 +74,17 @@ export interface PlanRequest {
   header:
     | Header
     | undefined;
-  /** Members that move to the disk that now answers at their address. */
+  /** Members whose disk is to be replaced by the disk of the process that now answers at their address. */
   replace: Newcomer[];
   add: Newcomer[];
   remove: number[];
-  /** As the setting `quorum`. Empty: it stays. */
+  /** The new quorum system, in the syntax of the setting `quorum`. Empty: unchanged. */
   quorum: string;
 }
 
 export interface Newcomer {
   acceptor: number;
-  /** host:port. Empty: where the configuration or the settings have it. */
+  /** host:port. Empty: the address from the configuration or the settings. */
   address: string;
 }
 
@@ -87,12 +93,15 @@ export interface PlanResponse {
   successor:
     | Configuration
     | undefined;
-  /** The members of both that did not answer on their disks. */
+  /**
+   * The members that did not respond with the expected disk: of the present configuration (`silent_now`), and of the
+   * successor (`silent_then`).
+   */
   silentNow: number[];
   silentThen: number[];
   /** The members of the successor that have no space for its journal. */
   fullThen: number[];
-  /** No learner is connected to the acceptor that answers. */
+  /** True if no learner is connected to the responding acceptor. */
   noLearner: boolean;
 }
 
@@ -100,13 +109,13 @@ export interface ChangeRequest {
   header:
     | Header
     | undefined;
-  /** From Plan. The acceptor fills in `by` and `at_ms`, so the id changes. */
+  /** The successor from Plan. The acceptor fills in `by` and `at_ms`, so the chosen configuration has a different id. */
   successor:
     | Configuration
     | undefined;
   /**
-   * Refuse with FAILED_PRECONDITION if a proposer or learner does not reach a new member, or if none of a role would keep its
-   * quorum.
+   * If true, fail with FAILED_PRECONDITION if a proposer or learner cannot reach a new member, or if all proposers or
+   * all learners would lose their quorum.
    */
   ifReached: boolean;
 }
@@ -119,19 +128,22 @@ export interface ChangeMembersRequest {
   header:
     | Header
     | undefined;
-  /** Proposers and learners, each with its address. One takes the place of the member with its role and id, if there is one. */
+  /** Proposers and learners to add, each with its address. An entry replaces any member with the same role and id. */
   add: ListedMember[];
-  /** Proposers and learners. They are refused from then on, even if the settings of acceptors name them. */
+  /** Proposers and learners to remove. They are refused from then on, even if the acceptors' settings name them. */
   remove: MemberName[];
-  /** Absent: it stays. Empty: no zone is preferred. */
+  /** The preferred zone for leaders. Absent: unchanged. Empty: no preference. */
   leaderZone?:
     | string
     | undefined;
-  /** What the learners that stay must hold. Otherwise the call fails with FAILED_PRECONDITION. */
+  /**
+   * How many of the remaining learners must store each trimmed value. If too few do, the call fails with
+   * FAILED_PRECONDITION.
+   */
   needed: Needed;
   /**
-   * Each takes the place of the placement of its log. The learners of a group that is no longer named stop serving the store at once,
-   * and keep its data until the first group has all of it.
+   * New placements, each replacing that of its log. The learners of a group that is no longer named stop serving the
+   * store at once, but keep its data until the placement's first group has all of it.
    */
   place: Placement[];
 }
@@ -140,11 +152,14 @@ export interface ChangeMembersResponse {
   members:
     | MemberList
     | undefined;
-  /** For people: what only the removed learners may have held, one line per log. */
+  /** The slots that may have existed only on the removed learners, as one human-readable line per log. */
   lost: string[];
-  /** The acceptors that waited for one of those learners after a restart, and no longer do. */
+  /** The acceptors that were waiting for a removed learner after a restart, and have stopped waiting. */
   freed: number[];
-  /** For people: why the list has not changed, although acceptors were freed. Empty: it has. */
+  /**
+   * The error that prevented the change of the list after the acceptors in `freed` had stopped waiting. Empty if the
+   * list changed.
+   */
   keptBecause: string;
 }
 
@@ -154,11 +169,14 @@ export interface ExchangeRequest {
     | undefined;
   /** The number of the newest configuration that the caller knows. */
   number: number;
-  /** Empty if the receiver is known to have it. */
+  /** The caller's configurations. Empty if the receiver is known to have them. */
   history: Configuration[];
-  /** Also make the journal for the next configuration, so that it is there when it is needed. */
+  /** Asks the receiver to create the journal for the next configuration now, before that one is chosen. */
   reserve: boolean;
-  /** The number of the newest list of members that the caller knows, and that list unless the receiver is known to have it. */
+  /**
+   * `member_list` is the number of the caller's newest list of members. `members` is that list, omitted if the receiver
+   * is known to have it.
+   */
   memberList: number;
   members?: MemberList | undefined;
 }
@@ -167,13 +185,13 @@ export interface ExchangeResponse {
   standing:
     | Standing
     | undefined;
-  /** Empty unless it goes further than the caller's. */
+  /** The responder's configurations. Empty unless it knows a newer one than the caller. */
   history: Configuration[];
-  /** The successor that this acceptor has voted for. It need not be chosen. */
+  /** A next configuration that the responder has voted for, which may not be chosen. */
   proposed?:
     | Configuration
     | undefined;
-  /** Absent unless it is newer than the caller's. */
+  /** The responder's list of members. Absent unless it is newer than the caller's. */
   members?: MemberList | undefined;
 }
 
@@ -183,37 +201,43 @@ export interface BallotRequest {
     | undefined;
   /** The id of the configuration whose successor is to be chosen. */
   configuration: Uint8Array;
-  /** Classic; its proposer is the id of the calling acceptor. */
+  /** A classic ballot, whose `proposer` is the id of the calling acceptor. */
   ballot:
     | Ballot
     | undefined;
-  /** Phase 2 has one of these two values, and phase 1 has none. */
+  /** The proposed value. Phase 2 sets exactly one of these two fields, and phase 1 neither. */
   successor?: Configuration | undefined;
   members?:
     | MemberList
     | undefined;
-  /** The number of the present list of members. With the configuration, it names the decree. */
+  /** The number of the current list of members. Together with `configuration`, it identifies the decree. */
   memberList: number;
 }
 
-/** The acceptor's promise and vote after the request, which are durable. The request was granted if `promised` is its ballot. */
+/**
+ * The acceptor's durable promise and vote after handling the request. The request was granted if `promised` equals its
+ * ballot.
+ */
 export interface BallotResponse {
-  /** 16 bytes. */
+  /** The acceptor's disk id, 16 bytes. */
   disk: Uint8Array;
   promised: Ballot | undefined;
   voted?:
     | Ballot
     | undefined;
-  /** The value of that vote is one of these two. */
+  /** The value voted for at `voted` is in one of these two fields. */
   successor?: Configuration | undefined;
   members?: MemberList | undefined;
 }
 
-/** The journal that an answer comes from. */
+/** Identifies the journal that a response was read from. */
 export interface Source {
-  /** 16 bytes. */
+  /** The acceptor's disk id, 16 bytes. */
   disk: Uint8Array;
-  /** The id of its configuration: the caller's, in which the acceptor is complete, or the one before, which it has closed. */
+  /**
+   * The id of the journal's configuration: either the caller's own, if the responder has already copied all logs, or
+   * the previous one, which the responder has closed.
+   */
   configuration: Uint8Array;
 }
 
@@ -221,11 +245,11 @@ export interface ListRequest {
   header:
     | Header
     | undefined;
-  /** The number of the configuration in which the caller inherits. */
+  /** The number of the new configuration, for which the caller is copying logs. */
   number: number;
-  /** The tombstones of ended logs as hex digits, instead of the names of logs with votes. */
+  /** If true, list the tombstones of ended logs, as hex strings, instead of the names of logs. */
   tombstones: boolean;
-  /** Only names after this one, in the order of their UTF-16 code units. */
+  /** For paging: return only names that sort after this one, by UTF-16 code units. */
   after: string;
 }
 
@@ -241,9 +265,9 @@ export interface HandOverRequest {
   header:
     | Header
     | undefined;
-  /** The number of the configuration in which the caller inherits. */
+  /** The number of the new configuration, for which the caller is copying logs. */
   number: number;
-  /** At most 256. */
+  /** The logs to return, each with its first slot; at most 256. */
   logs: WantedLog[];
 }
 
@@ -252,15 +276,18 @@ export interface WantedLog {
   from: number;
 }
 
-/** As many of the logs as fit, one at least. */
+/** Contains as many of the requested logs as fit, and at least one. */
 export interface HandOverResponse {
   source:
     | Source
     | undefined;
-  /** In the form of promises, although nothing is promised. */
+  /** The votes of each log. They reuse the Promised message, although nothing is promised. */
   pages: Promised[];
   ended: string[];
-  /** How many logs the source has. Until the caller has their names, it counts so many towards the limit of logs. */
+  /**
+   * The number of logs at the source. Until the caller has listed their names, it reserves this many under its
+   * `logs.max`.
+   */
   logs: number;
 }
 
@@ -2025,7 +2052,7 @@ export const HandOverResponse: MessageFns<HandOverResponse> = {
  */
 export type ConfigurationServiceService = typeof ConfigurationServiceService;
 export const ConfigurationServiceService = {
-  /** The configurations that this acceptor knows, and where each acceptor stands. */
+  /** Returns the configurations that this acceptor knows, and the state of each acceptor. */
   get: {
     path: "/synod.v1.ConfigurationService/Get" as const,
     requestStream: false as const,
@@ -2035,7 +2062,7 @@ export const ConfigurationServiceService = {
     responseSerialize: (value: GetResponse): Buffer => Buffer.from(GetResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): GetResponse => GetResponse.decode(value),
   },
-  /** The configuration that would follow from a change. Nothing changes. */
+  /** Computes the configuration that a change would produce, without proposing it. */
   plan: {
     path: "/synod.v1.ConfigurationService/Plan" as const,
     requestStream: false as const,
@@ -2045,7 +2072,10 @@ export const ConfigurationServiceService = {
     responseSerialize: (value: PlanResponse): Buffer => Buffer.from(PlanResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): PlanResponse => PlanResponse.decode(value),
   },
-  /** Has a planned configuration chosen. The acceptors do the rest by themselves. It may be sent again. */
+  /**
+   * Proposes a configuration from Plan, and returns once it is chosen. The acceptors then copy the logs by themselves.
+   * Safe to retry.
+   */
   change: {
     path: "/synod.v1.ConfigurationService/Change" as const,
     requestStream: false as const,
@@ -2055,7 +2085,10 @@ export const ConfigurationServiceService = {
     responseSerialize: (value: ChangeResponse): Buffer => Buffer.from(ChangeResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): ChangeResponse => ChangeResponse.decode(value),
   },
-  /** Has a list with other proposers or learners chosen, another zone for leaders, or stores in other groups. It may be sent again. */
+  /**
+   * Changes the list of members: its proposers and learners, the preferred zone for leaders, or the groups of stores.
+   * Safe to retry.
+   */
   changeMembers: {
     path: "/synod.v1.ConfigurationService/ChangeMembers" as const,
     requestStream: false as const,
@@ -2066,7 +2099,7 @@ export const ConfigurationServiceService = {
       Buffer.from(ChangeMembersResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): ChangeMembersResponse => ChangeMembersResponse.decode(value),
   },
-  /** Acceptors tell one another where they stand, and of newer configurations and lists. */
+  /** Gossip between acceptors: they exchange their state, and any newer configurations and lists of members. */
   exchange: {
     path: "/synod.v1.ConfigurationService/Exchange" as const,
     requestStream: false as const,
@@ -2076,7 +2109,7 @@ export const ConfigurationServiceService = {
     responseSerialize: (value: ExchangeResponse): Buffer => Buffer.from(ExchangeResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): ExchangeResponse => ExchangeResponse.decode(value),
   },
-  /** Basic Paxos on the next change: a successor of the configuration, or of the list of members. */
+  /** Runs one phase of Basic Paxos on the next change, which is either a new configuration or a new list of members. */
   ballot: {
     path: "/synod.v1.ConfigurationService/Ballot" as const,
     requestStream: false as const,
@@ -2086,7 +2119,7 @@ export const ConfigurationServiceService = {
     responseSerialize: (value: BallotResponse): Buffer => Buffer.from(BallotResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): BallotResponse => BallotResponse.decode(value),
   },
-  /** What there is to inherit, in pages. */
+  /** Lists, in pages, the logs or tombstones that a member of a new configuration must copy ("inherit"). */
   list: {
     path: "/synod.v1.ConfigurationService/List" as const,
     requestStream: false as const,
@@ -2096,7 +2129,7 @@ export const ConfigurationServiceService = {
     responseSerialize: (value: ListResponse): Buffer => Buffer.from(ListResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): ListResponse => ListResponse.decode(value),
   },
-  /** The votes of some logs, one page of each. */
+  /** Returns one page of votes for each requested log, for a member of a new configuration to copy. */
   handOver: {
     path: "/synod.v1.ConfigurationService/HandOver" as const,
     requestStream: false as const,
@@ -2109,21 +2142,27 @@ export const ConfigurationServiceService = {
 } as const;
 
 export interface ConfigurationServiceServer extends UntypedServiceImplementation {
-  /** The configurations that this acceptor knows, and where each acceptor stands. */
+  /** Returns the configurations that this acceptor knows, and the state of each acceptor. */
   get: handleUnaryCall<GetRequest, GetResponse>;
-  /** The configuration that would follow from a change. Nothing changes. */
+  /** Computes the configuration that a change would produce, without proposing it. */
   plan: handleUnaryCall<PlanRequest, PlanResponse>;
-  /** Has a planned configuration chosen. The acceptors do the rest by themselves. It may be sent again. */
+  /**
+   * Proposes a configuration from Plan, and returns once it is chosen. The acceptors then copy the logs by themselves.
+   * Safe to retry.
+   */
   change: handleUnaryCall<ChangeRequest, ChangeResponse>;
-  /** Has a list with other proposers or learners chosen, another zone for leaders, or stores in other groups. It may be sent again. */
+  /**
+   * Changes the list of members: its proposers and learners, the preferred zone for leaders, or the groups of stores.
+   * Safe to retry.
+   */
   changeMembers: handleUnaryCall<ChangeMembersRequest, ChangeMembersResponse>;
-  /** Acceptors tell one another where they stand, and of newer configurations and lists. */
+  /** Gossip between acceptors: they exchange their state, and any newer configurations and lists of members. */
   exchange: handleUnaryCall<ExchangeRequest, ExchangeResponse>;
-  /** Basic Paxos on the next change: a successor of the configuration, or of the list of members. */
+  /** Runs one phase of Basic Paxos on the next change, which is either a new configuration or a new list of members. */
   ballot: handleUnaryCall<BallotRequest, BallotResponse>;
-  /** What there is to inherit, in pages. */
+  /** Lists, in pages, the logs or tombstones that a member of a new configuration must copy ("inherit"). */
   list: handleUnaryCall<ListRequest, ListResponse>;
-  /** The votes of some logs, one page of each. */
+  /** Returns one page of votes for each requested log, for a member of a new configuration to copy. */
   handOver: handleUnaryCall<HandOverRequest, HandOverResponse>;
 }
 

@@ -65,15 +65,15 @@ export interface Fault {
   /** 1 to 64 letters, digits, dots, dashes or underscores. If a request leaves it empty, the role generates one. */
   id: string;
   action: FaultAction;
-  /** DROP: how many of a million messages are dropped, 1 to 1,000,000. */
+  /** For DROP: the number of messages dropped per million, 1 to 1,000,000. */
   dropsPerMillion: number;
   /** DELAY: the delay of each message, and the maximum of an additional random delay. At most 60,000 each. */
   delayMs: number;
   jitterMs: number;
-  /** At least one. */
+  /** The members whose messages are affected; at least one entry. */
   peers: FaultPeer[];
   direction: FaultDirection;
-  /** The duration, at most a week; in an answer, the remaining time. 0: until the fault is healed. */
+  /** How long the fault lasts, at most a week; in a response, the remaining time. 0: until the fault is healed. */
   forMs: number;
 }
 

@@ -30,10 +30,10 @@ export interface FaultServiceListRequest {
 
 export interface FaultServiceListResponse {
   faults: Fault[];
-  /** Since the start of the process. */
+  /** The numbers of messages dropped and delayed since the process started. */
   messagesDropped: number;
   messagesDelayed: number;
-  /** The member that answers. Status tells that too, but a fault can affect it. */
+  /** Identifies the responding member. Status does too, but unlike this call, Status can be blocked by a fault. */
   header: Header | undefined;
 }
 
@@ -41,12 +41,12 @@ export interface FaultServiceHealRequest {
   header:
     | Header
     | undefined;
-  /** Empty: all faults. Ids of faults that are not active are ignored. */
+  /** The ids of the faults to end; empty means all. Ids that are not active are ignored. */
   ids: string[];
 }
 
 export interface FaultServiceHealResponse {
-  /** The faults that were active until now. */
+  /** The faults that this call ended. */
   healed: Fault[];
 }
 

@@ -17,12 +17,15 @@ export const protobufFileName = "synod/v1/history.proto";
 /** How a proposal ended. The metrics use the same categories. */
 export const ProposalEnd = {
   PROPOSAL_END_UNSPECIFIED: 0,
-  /** PROPOSAL_END_CHOSEN - The proposer that answered saw it chosen. */
+  /** PROPOSAL_END_CHOSEN - The responding proposer saw the proposal chosen. */
   PROPOSAL_END_CHOSEN: 1,
-  /** PROPOSAL_END_KNOWN - It was a retry, and had already taken effect in an earlier slot, according to the session table or a learner. */
+  /**
+   * PROPOSAL_END_KNOWN - The proposal was a retry that had already taken effect in an earlier slot, according to the session table or a
+   * learner.
+   */
   PROPOSAL_END_KNOWN: 2,
   PROPOSAL_END_REFUSED: 3,
-  /** PROPOSAL_END_TIMEOUT - Its deadline passed. */
+  /** PROPOSAL_END_TIMEOUT - The proposal's deadline passed. */
   PROPOSAL_END_TIMEOUT: 4,
 } as const;
 
@@ -42,17 +45,20 @@ export interface ProposalRecord {
   log: string;
   /** COMMAND, OPEN_SESSION or DECREE. */
   kind: EntryKind;
-  /** The id of the proposal. A decree has neither session nor sequence. */
+  /** `client`, `session` and `sequence` identify the proposal. A decree has neither session nor sequence. */
   client: Uint8Array;
   session: number;
   sequence: number;
   protocol: Protocol;
   end: ProposalEnd;
-  /** CHOSEN and KNOWN. */
+  /** The slot in which it took effect. Set if `end` is CHOSEN or KNOWN. */
   slot?:
     | number
     | undefined;
-  /** Another slot in which this proposer had proposed it before. It may be chosen there as well, without effect. */
+  /**
+   * Another slot in which this proposer had proposed the same value earlier. It may be chosen there too, but takes
+   * effect only once.
+   */
   otherSlot?:
     | number
     | undefined;
@@ -60,39 +66,42 @@ export interface ProposalRecord {
   ballot?:
     | Ballot
     | undefined;
-  /** The leader; for a refusal, the leader that the message names. */
+  /** The log's leader. For a refusal, the leader that the error names. */
   leader?:
     | number
     | undefined;
-  /** The proposer that forwarded it here. 0: the client asked this proposer. */
+  /** The proposer that forwarded the proposal here. 0 if the client called this proposer directly. */
   forwardedBy: number;
-  /** How often this proposer sent it, to acceptors or to a leader; for a decree, the number of ballots that it took. */
+  /**
+   * How many times this proposer sent the proposal, to acceptors or to a leader. For a decree, the number of ballots
+   * tried.
+   */
   rounds: number;
-  /** The client, or the proposer that forwarded it, marked it as sent before. */
+  /** Whether the client or the forwarding proposer marked the proposal as a retry. */
   retry: boolean;
   /** The time from its arrival until it was answered here, in microseconds. */
   tookUs: number;
   /**
-   * When it was answered: milliseconds since 1970, by the current clock of that machine. For people; do not derive an order from
-   * it.
+   * When the proposal was answered, in milliseconds since 1970 by that machine's clock. For display only; do not order
+   * records by it.
    */
   atMs: number;
-  /** REFUSED and TIMEOUT: the gRPC status code, its text, and the outcome that it states. */
+  /** For REFUSED and TIMEOUT: the gRPC status code, the error message, and whether the proposal may have taken effect. */
   code: number;
   message: string;
   outcome: Outcome;
-  /** DECREE: another value was chosen: another client's, or one that was sent earlier under the same id. */
+  /** For a decree: true if a different value was chosen, either another client's or one sent earlier under the same id. */
   othersValue: boolean;
 }
 
 /**
- * The number of proposals that ended in this way at the proposer that their client asked, including those whose records are gone.
- * Openings of sessions are included. Proposals forwarded to this proposer are not, because they count where their client asked.
+ * The number of proposals with one kind of ending, including those whose records were dropped, and including openings
+ * of sessions. A forwarded proposal is counted only at the proposer that the client called.
  */
 export interface ProposalCount {
   protocol: Protocol;
   end: ProposalEnd;
-  /** As in a record. */
+  /** The gRPC status code and outcome, as in ProposalRecord. */
   code: number;
   outcome: Outcome;
   count: number;

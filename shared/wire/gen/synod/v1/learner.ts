@@ -16,11 +16,11 @@ export const protobufFileName = "synod/v1/learner.proto";
 /** The effect of applying an entry. A value takes effect once; later slots with the same id are duplicates. */
 export const Effect = {
   EFFECT_UNSPECIFIED: 0,
-  /** EFFECT_APPLIED - It took effect in this slot. */
+  /** EFFECT_APPLIED - The entry took effect in this slot. */
   EFFECT_APPLIED: 1,
   /** EFFECT_DUPLICATE - The same proposal had taken effect in an earlier slot. */
   EFFECT_DUPLICATE: 2,
-  /** EFFECT_REFUSED - Its session was not open, or its number was outside the session's window. */
+  /** EFFECT_REFUSED - The entry had no effect, because its session was not open or its sequence number was outside the session's window. */
   EFFECT_REFUSED: 3,
   /** EFFECT_NONE - A no-op. */
   EFFECT_NONE: 4,
@@ -44,26 +44,26 @@ export interface LearnedEntry {
   session: number;
   sequence: number;
   payload: Uint8Array;
-  /** A ballot at which it was seen chosen. Absent if the entry came from another learner that did not know one. */
+  /** A ballot at which the entry was seen chosen. Absent if it was copied from a learner that did not know one. */
   ballot?: Ballot | undefined;
   effect: Effect;
 }
 
-/** A log at a learner. */
+/** The state of one log at a learner. */
 export interface LearnerLog {
   log: string;
-  /** All slots below are applied. */
+  /** All slots below this one are applied. */
   applied: number;
-  /** All slots below are on disk. */
+  /** All slots below this one are on disk. */
   held: number;
-  /** All slots below are on disk, with a digest that another learner shares. */
+  /** All slots below this one are on disk, and another learner has confirmed their digest. */
   agreed: number;
   /** The first slot that can be read from this learner. */
   first: number;
-  /** The end of the log, as far as this learner knows: there are votes below it. */
+  /** The end of the log as far as this learner knows: one above the highest slot in which it has seen a vote. */
   seen: number;
   sessions: number;
-  /** For people: what the learner waits for, for example "slot 17 has 1 vote of 2". Empty if it waits for nothing. */
+  /** A human-readable description of what blocks the log, for example "slot 17 has 1 vote of 2". Empty if nothing does. */
   waitsFor: string;
   /** Why the log is stopped at this learner, and what to do. Empty if it is not stopped. */
   stopped: string;
@@ -72,9 +72,9 @@ export interface LearnerLog {
 /** A log that is stopped at a learner. Other logs are not affected. */
 export interface StoppedLog {
   log: string;
-  /** Everything below this slot is sound and can still be read. */
+  /** All slots below this one are intact and can still be read. */
   slot: number;
-  /** For people: the cause, and what to do. */
+  /** The cause and the remedy, in human-readable form. */
   reason: string;
 }
 
@@ -86,18 +86,24 @@ export interface Digest {
   digest: Uint8Array;
 }
 
-/** The progress of a learner. */
+/** A learner's progress in one log, as reported to other learners. */
 export interface Learned {
   log: string;
-  /** All slots below are known to be chosen, and the learner has their values. */
+  /** All slots below this one are known to be chosen, and the learner has their values. */
   watermark: number;
-  /** All slots below are on its disk. */
+  /** All slots below this one are on the learner's disk. */
   held: number;
-  /** The first slot that can be read there. */
+  /** The first slot that can be read from that learner. */
   first: number;
-  /** The learner whose state this is a copy of, until other learners have confirmed it; otherwise 0 (R11). */
+  /**
+   * If this state was copied from another learner and no others have confirmed it yet, the id of that learner;
+   * otherwise 0 (R11).
+   */
   source: number;
-  /** For a store: the number of the list of members that places it in this learner's group. 0: the learner's list does not (R19). */
+  /**
+   * For a store: the number of the learner's list of members, if that list places the store in the learner's group;
+   * otherwise 0 (R19).
+   */
   placedBy: number;
 }
 
@@ -105,14 +111,18 @@ export interface CatchUpHeader {
   log: string;
   /** The first slot that the requesting learner is missing. */
   from: number;
-  /** The copy contains all slots below. */
+  /** The copy contains all slots below this one. */
   to: number;
   /**
-   * 0: batches that cover [from, to) follow, and each is applied as it arrives, as if its votes had been received. Otherwise rows of
-   * this layout follow: the state of the log at `to`, and the entries that are kept. They become visible together.
+   * The format of the copy. 0: batches of entries for [from, to) follow, and each is applied on arrival like chosen
+   * votes. Any other value is the version of the rows that follow: the log's state at `to` and its retained entries,
+   * which become visible atomically.
    */
   layout: number;
-  /** With rows: the digest of the state at `to`, 32 bytes. Empty if the log is damaged there; rows without a value are those that were lost. */
+  /**
+   * For a copy in rows: the digest of the state at `to`, 32 bytes. Empty if the sender's log is damaged; rows without a
+   * value then mark the ones that were lost.
+   */
   digest: Uint8Array;
 }
 
@@ -124,7 +134,7 @@ export interface CatchUpBatch {
   ballot?: Ballot | undefined;
 }
 
-/** Rows of a learner's store. What they mean is internal to Synod's learners, and has a version: the layout. */
+/** Raw rows of a learner's database. Their format is internal to learners, and is versioned by CatchUpHeader.layout. */
 export interface CatchUpRows {
   rows: CatchUpRow[];
 }
@@ -133,7 +143,7 @@ export interface CatchUpRow {
   kind: number;
   key: Uint8Array;
   value: Uint8Array;
-  /** The value goes on in the next row, which has the same key. */
+  /** True if the value continues in the next row, which has the same key. */
   more: boolean;
 }
 
@@ -142,26 +152,29 @@ export interface CatchUpEnd {
   sum: Uint8Array;
 }
 
-/** What `synod backup` says of the backup that it writes. */
+/** The status that `synod backup` reports about the backup that it writes. */
 export interface BackupReport {
-  /** Its folder or URL. */
+  /** The backup's directory or URL. */
   target: string;
   /**
-   * The age of the newest point that can be restored. In a status, it includes the time since the report. If `spans` is empty,
-   * no such point is known, and this is the time since 1970.
+   * The age of the newest point that can be restored. In a learner's status, it includes the time since the report. If
+   * `spans` is empty there is no such point, and this is the time since 1970.
    */
   ageMs: number;
-  /** The size of all its files. */
+  /** The total size of the backup's files. */
   bytes: number;
-  /** Oldest first. A learner keeps the newest 100. */
+  /** The time ranges that can be restored, oldest first. A learner keeps the newest 100. */
   spans: RestorableSpan[];
-  /** Why the backup cannot do its work at present. Empty while it works. */
+  /** The error that currently blocks the backup. Empty while it works. */
   failure: string;
-  /** The first file that the backup should have and does not. Empty if there is none. */
+  /** The name of the first file that is missing from the backup. Empty if there is none. */
   missing: string;
 }
 
-/** Every moment from one time to another can be restored. Milliseconds since 1970, by the clock of `synod backup`. */
+/**
+ * A time range in which every moment can be restored. Times are milliseconds since 1970, by the clock of `synod
+ * backup`.
+ */
 export interface RestorableSpan {
   fromMs: number;
   toMs: number;

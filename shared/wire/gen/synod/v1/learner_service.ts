@@ -35,23 +35,26 @@ export const protobufFileName = "synod/v1/learner_service.proto";
 export interface ReadRequest {
   header: Header | undefined;
   log: string;
-  /** 0: from the first slot that is kept. Any other slot below that one is OUT_OF_RANGE. */
+  /** The first slot to read. 0 means the oldest retained slot. Any other slot below that one is OUT_OF_RANGE. */
   from: number;
-  /** The end of the range. Absent: the end of what is applied. */
+  /** The end of the range, exclusive. Absent: up to the last applied slot. */
   to?:
     | number
     | undefined;
   /** The maximum number of entries. 0: the server's maximum. */
   limit: number;
-  /** Ask a quorum of acceptors first, so that the answer includes every proposal that was answered before this call (R13). */
+  /**
+   * If true, the learner first asks a quorum of acceptors, so that the response includes every proposal acknowledged
+   * before this call (R13).
+   */
   linearizable: boolean;
-  /** Includes no-ops, duplicates and sessions. Otherwise, each proposal is returned once. */
+  /** If true, also return no-ops, duplicates and openings of sessions. Otherwise each proposal is returned once. */
   all: boolean;
 }
 
 export interface ReadResponse {
   entries: LearnedEntry[];
-  /** Continue reading here. Equal to `applied` at the end. */
+  /** The `from` for the next read. At the end of the log, it equals `applied`. */
   next: number;
   applied: number;
   /** The first slot that can be read from this learner. */
@@ -62,17 +65,17 @@ export interface SubscribeRequest {
   header: Header | undefined;
   log: string;
   /**
-   * 0: from the first slot that is kept. Any other slot below that one is OUT_OF_RANGE. In a cluster that a restore has made, so is
-   * a slot beyond the end of the log.
+   * The first slot to send. 0 means the oldest retained slot. Any other slot below that one is OUT_OF_RANGE. In a
+   * cluster restored from a backup, a slot beyond the end of the log is OUT_OF_RANGE too.
    */
   from: number;
-  /** Includes no-ops, duplicates and sessions. Otherwise, each proposal is returned once. */
+  /** If true, also return no-ops, duplicates and openings of sessions. Otherwise each proposal is returned once. */
   all: boolean;
 }
 
 export interface SubscribeResponse {
   entries: LearnedEntry[];
-  /** Resume from here. */
+  /** The `from` with which to resume if the stream breaks. */
   next: number;
 }
 
@@ -82,9 +85,9 @@ export interface EndRequest {
 }
 
 export interface EndResponse {
-  /** Every proposal that was answered before the call is below this slot. */
+  /** Every proposal acknowledged before the call is below this slot. */
   end: number;
-  /** All slots below are applied at this learner. */
+  /** This learner has applied all slots below this one. */
   applied: number;
 }
 
@@ -94,17 +97,18 @@ export interface ExecuteRequest {
     | undefined;
   /** The name of the state machine. */
   machine: string;
-  /** What the state machine understands as a command. */
+  /** The command, in a format that the state machine defines. */
   command: Uint8Array;
   /**
-   * Up to 256 bytes, such as a UUID. For at least five minutes, the same id and command give the same slot and result at every
-   * learner, and another command is refused. A retry gets a result of more than 4,096 bytes as the error `result-not-kept`.
+   * An idempotency key of up to 256 bytes, such as a UUID. For at least five minutes, the same id and command return
+   * the same slot and result at every learner, and the same id with another command is refused. If the result exceeds
+   * 4,096 bytes, a retry fails with `result-not-kept`.
    */
   requestId?: string | undefined;
 }
 
 export interface ExecuteResponse {
-  /** Where the command took effect in the machine's log. */
+  /** The slot of the state machine's log in which the command took effect. */
   slot: number;
   result: Uint8Array;
 }
@@ -113,13 +117,16 @@ export interface AskRequest {
   header: Header | undefined;
   machine: string;
   question: Uint8Array;
-  /** Ask a quorum of acceptors first, so that the answer includes every command that was answered before this call (R13). */
+  /**
+   * If true, the learner first asks a quorum of acceptors, so that the answer reflects every command acknowledged
+   * before this call (R13).
+   */
   linearizable: boolean;
 }
 
 export interface AskResponse {
   answer: Uint8Array;
-  /** All slots of the machine's log below this one are part of the answer. */
+  /** The answer reflects all slots of the state machine's log below this one. */
   applied: number;
 }
 
@@ -127,19 +134,19 @@ export interface LearnerServiceLogsRequest {
   header:
     | Header
     | undefined;
-  /** Only this log. */
+  /** If set, return only this log. */
   log: string;
-  /** Only names after this one. */
+  /** For paging: return only logs whose names sort after this one. */
   after: string;
-  /** 0: the server's maximum. */
+  /** The maximum number of logs to return. 0: the server's maximum. */
   limit: number;
-  /** Includes Synod's internal logs. */
+  /** Whether to include Synod's internal logs. */
   all: boolean;
 }
 
 export interface LearnerServiceLogsResponse {
   logs: LearnerLog[];
-  /** There are more logs after the last of these. Only on a full page. */
+  /** Whether more logs follow. Set only on a full page. */
   more: boolean;
 }
 
@@ -152,17 +159,17 @@ export interface LearnerServiceStatusResponse {
   header:
     | Header
     | undefined;
-  /** 16 bytes. */
+  /** The learner's disk id, 16 bytes. */
   disk: Uint8Array;
-  /** False: the digests of some log differ from those of other learners. Such logs are in `stopped`. */
+  /** False if the digest of some log differs from that of other learners. Such logs are listed in `stopped`. */
   trusted: boolean;
   logs: number;
   subscribers: number;
-  /** The size of its store on disk. */
+  /** The size of the learner's database on disk. */
   storeBytes: number;
   queues: Queue[];
   links: Link[];
-  /** Its records of the acceptors (R5). */
+  /** The last start and journal position that the learner has recorded for each acceptor (R5). */
   acceptors: RememberedAcceptor[];
   activity:
     | Activity
@@ -171,43 +178,52 @@ export interface LearnerServiceStatusResponse {
   stopped: StoppedLog[];
   /** The total number of stopped logs. */
   stoppedLogs: number;
-  /** Logs that lack values here which acceptors have dropped, and no other learner can give: at most 1,000. */
+  /** Logs with missing values that the acceptors have trimmed and no other learner can supply; at most 1,000. */
   lost: string[];
-  /** Where clients of etcd reach the default store at this learner; empty if it serves none. */
+  /** The URL at which this learner serves the default store to etcd clients; empty if it does not. */
   etcdUrl: string;
-  /** The stores that it knows of; none if it does not serve clients of etcd. */
+  /** The stores that the learner knows of. Empty if it does not serve etcd clients. */
   stores: StoreAddress[];
   /**
-   * Logs that are damaged here, or lack values which acceptors have dropped, whether or not another learner can give them: the first
-   * 1,000 by name, and Synod's own before the others.
+   * Logs that are damaged here or miss trimmed values, whether or not another learner can supply them. Lists the first
+   * 1,000 by name, with Synod's internal logs first.
    */
   lacking: string[];
   /**
-   * Logs of stores and state machines that are not stopped, but have slots to apply and have applied none for ten seconds: the first
-   * 1,000 by name.
+   * Logs of stores and state machines that are not stopped, but have pending slots and have applied none for ten
+   * seconds. Lists the first 1,000 by name.
    */
   stalled: string[];
-  /** It has reached no proposer for ten seconds or more, so writes to stores and state machines fail here. Reads do not. */
+  /**
+   * True if the learner has reached no proposer for at least ten seconds. Writes to stores and state machines then fail
+   * here, but reads still work.
+   */
   lacksProposer: boolean;
-  /** How many of `logs` it has only heard of, and applied nothing of. Learners compare only the others. */
+  /** How many of `logs` the learner knows by name but has applied nothing of. Learners do not compare digests of those. */
   unappliedLogs: number;
-  /** Absent: no backup is expected, or none has been reported to this learner since its start. */
+  /**
+   * The last report from `synod backup`. Absent if no backup is expected, or none has been reported since this learner
+   * started.
+   */
   backup?:
     | BackupReport
     | undefined;
-  /** The proposers that it knows, and whether it is connected to them. Nothing is due on these links, so they have no times. */
+  /**
+   * The proposers that the learner knows, and whether it is connected to each. These links have no heartbeats, so their
+   * time fields are absent.
+   */
   proposers: Link[];
-  /** Its group. It serves only the stores that are placed there, or move there. */
+  /** The learner's group. It serves only the stores that are placed in that group, or are moving to it. */
   group: string;
   /** The newest list of members that it knows, with the placements of all stores. Absent: it has none yet. */
   members?:
     | MemberList
     | undefined;
-  /** Its state machines, with those that are built in. */
+  /** The learner's state machines, including the built-in ones. */
   machines: MachineStatus[];
-  /** The SHA-256 of the file that the setting `machines` names, in hex digits. Empty: it has no such file. */
+  /** The SHA-256, in hex, of the file named by the setting `machines`. Empty if there is no such file. */
   moduleHash: string;
-  /** `synod backup` or an operator has recorded that the cluster is meant to have a backup. */
+  /** Whether `synod backup` or an operator has recorded that the cluster should have a backup. */
   backupExpected: boolean;
 }
 
@@ -227,38 +243,47 @@ export interface ReportBackupRequest {
 export interface ReportBackupResponse {
 }
 
-/** A store at one learner. Until the learner has tried to serve it, `url` and `failure` are both empty. */
+/** The state of one store at a learner. Until the learner has tried to serve it, `url` and `failure` are both empty. */
 export interface StoreAddress {
-  /** No other store ever has this number; 1 is the default store. */
+  /** The store's id, which is never reused. 1 is the default store. */
   number: number;
-  /** Where clients of etcd reach it; empty while it is not served. */
+  /** The URL for etcd clients. Empty while the store is not served. */
   url: string;
-  /** Why it is not served. */
+  /** The error that prevents this learner from serving the store. */
   failure: string;
-  /** Whether it has the alarm NOSPACE, so that it refuses all that would make it grow. */
+  /** Whether the NOSPACE alarm is raised, so that the store refuses requests that would make it grow. */
   isFull: boolean;
   name: string;
-  /** The bytes of its keys and values, with their history. Absent while this learner has not loaded the store. */
+  /**
+   * The size of the store's keys and values, including their history. Absent while this learner has not loaded the
+   * store.
+   */
   bytes?:
     | number
     | undefined;
-  /** The bytes that a running copy from another learner has brought so far. */
+  /** The bytes received so far, while the store is being copied from another learner. */
   copiedBytes: number;
-  /** Its group; during a move, also the group that it moves to. The learners of other groups report nothing else of it. */
+  /**
+   * The store's group and, during a move, its target group. Learners in other groups report nothing else about the
+   * store.
+   */
   groups: string[];
   /** Absent while this learner has not loaded the store. */
   use?: StoreUse | undefined;
 }
 
-/** How a store is used, as one learner sees it. */
+/** Usage statistics of a store, as seen by one learner. */
 export interface StoreUse {
   keys: number;
   revision: number;
-  /** The bytes above which it takes no more. */
+  /** The size in bytes above which the store refuses to grow. */
   quota: number;
-  /** The alarms that are on, by etcd's names. */
+  /** The raised alarms, by their names in etcd. */
   alarms: string[];
-  /** Calls at this learner in each of the last few seconds. `refused` are the writes above the store's rate. */
+  /**
+   * Request rates at this learner over the last few seconds. `refused_per_second` counts writes refused by the store's
+   * rate limit.
+   */
   writesPerSecond: number;
   readsPerSecond: number;
   refusedPerSecond: number;
@@ -269,7 +294,7 @@ export interface RememberedAcceptor {
   remembered:
     | Remembered
     | undefined;
-  /** Whether it also sends values to this learner. */
+  /** Whether this acceptor's votes include their values for this learner. */
   sendsValues: boolean;
 }
 
@@ -277,32 +302,35 @@ export interface ForgetLearnerRequest {
   header:
     | Header
     | undefined;
-  /** 16 bytes. Alternatively, give the learner's number. */
+  /** The learner's disk id, 16 bytes. Alternatively, give its id in `learner`. */
   learnerDisk: Uint8Array;
   learner: number;
-  /** Take the learner off the list even if too few disks then hold values below a floor. */
+  /** Remove the learner even if too few disks then store the trimmed values. */
   force: boolean;
 }
 
 export interface ForgetLearnerResponse {
-  /** Empty if the learner has never connected. */
+  /** The disk id that was forgotten. Empty if the learner has never connected. */
   learnerDisk: Uint8Array;
-  /** The acceptors that have checked what the other learners hold. */
+  /** The acceptors that checked that the other learners store enough. */
   acceptors: number[];
-  /** The acceptors that could not. They hear of the new list when they are back. */
+  /** The acceptors that could not check. They get the new list of members when they return. */
   missing: number[];
-  /** For people: what only that disk held, one line per log. */
+  /** The slots that existed only on that disk, as one human-readable line per log. */
   lost: string[];
-  /** The acceptors that waited for this learner after a restart, and no longer do. */
+  /** The acceptors that were waiting for this learner after a restart, and have stopped waiting. */
   freed: number[];
-  /** For people: why the disk is not forgotten, although acceptors were freed. Empty: it is. */
+  /**
+   * The error that prevented the removal after the acceptors in `freed` had stopped waiting. Empty if the learner was
+   * removed.
+   */
   keptBecause: string;
 }
 
 export interface SessionsRequest {
   header: Header | undefined;
   log: string;
-  /** Answer once all slots below this one are applied. */
+  /** The learner responds only once it has applied all slots below this one. */
   atLeast: number;
 }
 
@@ -338,7 +366,7 @@ export interface CompareResponse {
   machines: MachineVersion[];
 }
 
-/** The newest version of the commands that a state machine understands. 1 where a learner does not say. */
+/** The newest command version that a learner's state machine understands. A version that is not reported counts as 1. */
 export interface MachineVersion {
   name: string;
   version: number;
@@ -349,9 +377,9 @@ export interface CatchUpRequest {
   log: string;
   /** The first slot that the requesting learner is missing. */
   from: number;
-  /** The newest layout of rows that the requesting learner reads. 0: it wants batches. */
+  /** The newest row format that the requesting learner can read. 0 requests batches of entries instead. */
   layout: number;
-  /** The requesting learner's data of this log is damaged: it wants rows, however few slots it is behind. */
+  /** Requests a full copy in rows, however few slots are missing, because the requester's data of this log is damaged. */
   whole: boolean;
 }
 
@@ -368,12 +396,12 @@ export interface LearnerServiceReachRequest {
   header:
     | Header
     | undefined;
-  /** As the planned configuration has it. */
+  /** The acceptor to test, with its address and disk from the planned configuration. */
   acceptor: ConfigurationMember | undefined;
 }
 
 export interface LearnerServiceReachResponse {
-  /** For people: why that acceptor does not answer on its disk. Empty if it does. */
+  /** A human-readable reason why the acceptor is unreachable or has the wrong disk. Empty on success. */
   trouble: string;
 }
 
@@ -3010,7 +3038,7 @@ export const LearnerServiceReachResponse: MessageFns<LearnerServiceReachResponse
 /** A learner: reads and subscriptions for clients, session tables for proposers, snapshots and digests for other learners. */
 export type LearnerServiceService = typeof LearnerServiceService;
 export const LearnerServiceService = {
-  /** A slot or a range of slots. */
+  /** Reads a range of slots. */
   read: {
     path: "/synod.v1.LearnerService/Read" as const,
     requestStream: false as const,
@@ -3021,10 +3049,12 @@ export const LearnerServiceService = {
     responseDeserialize: (value: Buffer): ReadResponse => ReadResponse.decode(value),
   },
   /**
-   * Every slot from a given one on, as it is applied. With the header `hasleader: true`, as in etcd, a learner that hears no quorum of
-   * acceptors ends the call with UNAVAILABLE once it has sent all that it has. With or without that header, so does one that lacks
-   * dropped values of the log for more than a second: subscribe again, best at another learner. A learner that has heard no quorum
-   * since its start refuses the call with UNAVAILABLE, because it may have a mistyped cluster id.
+   * Streams every slot from a given one on, as it is applied. The call can end with UNAVAILABLE in three cases;
+   * subscribe again, preferably at another learner:
+   * - The request has the header `hasleader: true` (as in etcd), the learner is cut off from a quorum of acceptors, and
+   *   it has sent all that it has.
+   * - For more than a second, the learner has lacked values of the log that the acceptors have trimmed.
+   * - The learner has not reached a quorum since it started, so its cluster id may be mistyped.
    */
   subscribe: {
     path: "/synod.v1.LearnerService/Subscribe" as const,
@@ -3035,7 +3065,7 @@ export const LearnerServiceService = {
     responseSerialize: (value: SubscribeResponse): Buffer => Buffer.from(SubscribeResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): SubscribeResponse => SubscribeResponse.decode(value),
   },
-  /** The end of a log, read from a quorum: every proposal that was answered before the call is below it. */
+  /** Returns the end of a log, read from a quorum. Every proposal acknowledged before the call is below it. */
   end: {
     path: "/synod.v1.LearnerService/End" as const,
     requestStream: false as const,
@@ -3055,7 +3085,7 @@ export const LearnerServiceService = {
     responseSerialize: (value: ExecuteResponse): Buffer => Buffer.from(ExecuteResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): ExecuteResponse => ExecuteResponse.decode(value),
   },
-  /** Asks a state machine. */
+  /** Sends a read-only query to a state machine. */
   ask: {
     path: "/synod.v1.LearnerService/Ask" as const,
     requestStream: false as const,
@@ -3065,7 +3095,7 @@ export const LearnerServiceService = {
     responseSerialize: (value: AskResponse): Buffer => Buffer.from(AskResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): AskResponse => AskResponse.decode(value),
   },
-  /** The logs that it knows, by name, in pages. */
+  /** Lists the learner's logs, sorted by name, in pages. */
   logs: {
     path: "/synod.v1.LearnerService/Logs" as const,
     requestStream: false as const,
@@ -3089,7 +3119,7 @@ export const LearnerServiceService = {
       Buffer.from(LearnerServiceStatusResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): LearnerServiceStatusResponse => LearnerServiceStatusResponse.decode(value),
   },
-  /** Stops counting another learner's disk as a holder of values, at all acceptors. */
+  /** Removes another learner from the list of members, so that no acceptor counts its disk as a copy of any value. */
   forgetLearner: {
     path: "/synod.v1.LearnerService/ForgetLearner" as const,
     requestStream: false as const,
@@ -3100,7 +3130,10 @@ export const LearnerServiceService = {
       Buffer.from(ForgetLearnerResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): ForgetLearnerResponse => ForgetLearnerResponse.decode(value),
   },
-  /** From `synod backup`: how far its backup reaches. The learner passes that on in its status and metrics, until it restarts. */
+  /**
+   * Called by `synod backup` to report its progress. The learner shows the report in its status and metrics until it
+   * restarts.
+   */
   reportBackup: {
     path: "/synod.v1.LearnerService/ReportBackup" as const,
     requestStream: false as const,
@@ -3111,7 +3144,7 @@ export const LearnerServiceService = {
       Buffer.from(ReportBackupResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): ReportBackupResponse => ReportBackupResponse.decode(value),
   },
-  /** Before a change of the acceptors: whether this learner reaches a new one. Nothing changes. */
+  /** Tests whether this learner can reach a new acceptor, before a reconfiguration. Changes nothing. */
   reach: {
     path: "/synod.v1.LearnerService/Reach" as const,
     requestStream: false as const,
@@ -3123,7 +3156,7 @@ export const LearnerServiceService = {
       Buffer.from(LearnerServiceReachResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): LearnerServiceReachResponse => LearnerServiceReachResponse.decode(value),
   },
-  /** The session table of a log, for its leader. */
+  /** Streams a log's session table, which a new leader needs in order to deduplicate retries. */
   sessions: {
     path: "/synod.v1.LearnerService/Sessions" as const,
     requestStream: false as const,
@@ -3133,7 +3166,7 @@ export const LearnerServiceService = {
     responseSerialize: (value: SessionsResponse): Buffer => Buffer.from(SessionsResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): SessionsResponse => SessionsResponse.decode(value),
   },
-  /** Digests and progress, exchanged between learners for as long as both run. */
+  /** A long-lived stream on which two learners exchange digests and progress. */
   compare: {
     path: "/synod.v1.LearnerService/Compare" as const,
     requestStream: true as const,
@@ -3143,7 +3176,7 @@ export const LearnerServiceService = {
     responseSerialize: (value: CompareResponse): Buffer => Buffer.from(CompareResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): CompareResponse => CompareResponse.decode(value),
   },
-  /** Entries, or a snapshot and entries, for a learner that is behind. */
+  /** Streams entries, or a snapshot with entries, to a learner that has fallen behind. */
   catchUp: {
     path: "/synod.v1.LearnerService/CatchUp" as const,
     requestStream: false as const,
@@ -3156,36 +3189,41 @@ export const LearnerServiceService = {
 } as const;
 
 export interface LearnerServiceServer extends UntypedServiceImplementation {
-  /** A slot or a range of slots. */
+  /** Reads a range of slots. */
   read: handleUnaryCall<ReadRequest, ReadResponse>;
   /**
-   * Every slot from a given one on, as it is applied. With the header `hasleader: true`, as in etcd, a learner that hears no quorum of
-   * acceptors ends the call with UNAVAILABLE once it has sent all that it has. With or without that header, so does one that lacks
-   * dropped values of the log for more than a second: subscribe again, best at another learner. A learner that has heard no quorum
-   * since its start refuses the call with UNAVAILABLE, because it may have a mistyped cluster id.
+   * Streams every slot from a given one on, as it is applied. The call can end with UNAVAILABLE in three cases;
+   * subscribe again, preferably at another learner:
+   * - The request has the header `hasleader: true` (as in etcd), the learner is cut off from a quorum of acceptors, and
+   *   it has sent all that it has.
+   * - For more than a second, the learner has lacked values of the log that the acceptors have trimmed.
+   * - The learner has not reached a quorum since it started, so its cluster id may be mistyped.
    */
   subscribe: handleServerStreamingCall<SubscribeRequest, SubscribeResponse>;
-  /** The end of a log, read from a quorum: every proposal that was answered before the call is below it. */
+  /** Returns the end of a log, read from a quorum. Every proposal acknowledged before the call is below it. */
   end: handleUnaryCall<EndRequest, EndResponse>;
   /** Proposes a command to a state machine. Answers with its result once this learner has applied it. */
   execute: handleUnaryCall<ExecuteRequest, ExecuteResponse>;
-  /** Asks a state machine. */
+  /** Sends a read-only query to a state machine. */
   ask: handleUnaryCall<AskRequest, AskResponse>;
-  /** The logs that it knows, by name, in pages. */
+  /** Lists the learner's logs, sorted by name, in pages. */
   logs: handleUnaryCall<LearnerServiceLogsRequest, LearnerServiceLogsResponse>;
   /** The state of the process, its disk, links and queues. */
   status: handleUnaryCall<LearnerServiceStatusRequest, LearnerServiceStatusResponse>;
-  /** Stops counting another learner's disk as a holder of values, at all acceptors. */
+  /** Removes another learner from the list of members, so that no acceptor counts its disk as a copy of any value. */
   forgetLearner: handleUnaryCall<ForgetLearnerRequest, ForgetLearnerResponse>;
-  /** From `synod backup`: how far its backup reaches. The learner passes that on in its status and metrics, until it restarts. */
+  /**
+   * Called by `synod backup` to report its progress. The learner shows the report in its status and metrics until it
+   * restarts.
+   */
   reportBackup: handleUnaryCall<ReportBackupRequest, ReportBackupResponse>;
-  /** Before a change of the acceptors: whether this learner reaches a new one. Nothing changes. */
+  /** Tests whether this learner can reach a new acceptor, before a reconfiguration. Changes nothing. */
   reach: handleUnaryCall<LearnerServiceReachRequest, LearnerServiceReachResponse>;
-  /** The session table of a log, for its leader. */
+  /** Streams a log's session table, which a new leader needs in order to deduplicate retries. */
   sessions: handleServerStreamingCall<SessionsRequest, SessionsResponse>;
-  /** Digests and progress, exchanged between learners for as long as both run. */
+  /** A long-lived stream on which two learners exchange digests and progress. */
   compare: handleBidiStreamingCall<CompareRequest, CompareResponse>;
-  /** Entries, or a snapshot and entries, for a learner that is behind. */
+  /** Streams entries, or a snapshot with entries, to a learner that has fallen behind. */
   catchUp: handleServerStreamingCall<CatchUpRequest, CatchUpResponse>;
 }
 

@@ -12,13 +12,13 @@ export const protobufPackage = "synod.v1";
 
 export const protobufFileName = "synod/v1/members.proto";
 
-/** What the learners that stay must hold of the trimmed values, for others to leave the list. */
+/** How many of the remaining learners must store each trimmed value before other learners may be removed. */
 export const Needed = {
-  /** NEEDED_UNSPECIFIED - As many of them as the acceptors need for trimming hold each value. */
+  /** NEEDED_UNSPECIFIED - As many as the acceptors require for trimming. */
   NEEDED_UNSPECIFIED: 0,
-  /** NEEDED_ONE - One of them holds each value. This is for learners whose disks are lost already. */
+  /** NEEDED_ONE - At least one. Use this to remove learners whose disks are already lost. */
   NEEDED_ONE: 1,
-  /** NEEDED_NONE - Values may be lost. */
+  /** NEEDED_NONE - None, so values may be lost. */
   NEEDED_NONE: 2,
 } as const;
 
@@ -32,25 +32,31 @@ export namespace Needed {
 
 /** The members of a cluster, with their zones (R18). The acceptors choose each list as they choose a configuration. */
 export interface MemberList {
-  /** Chosen lists are counted from 1. 0: none is chosen yet, and this one follows from the settings of the acceptor that shows it. */
+  /**
+   * Chosen lists are numbered from 1. 0 marks a provisional list, which an acceptor derives from its settings until the
+   * first is chosen.
+   */
   number: number;
   /** The number of the configuration whose acceptors have chosen it. */
   configuration: number;
-  /** In the order of their roles and ids. The configuration says which acceptors vote; the list has those with a zone. */
+  /** Ordered by role and id. Acceptors appear only to record their zone; the configuration decides which acceptors vote. */
   members: ListedMember[];
-  /** The latest members that an operator has removed. The settings of an acceptor do not bring them back. */
+  /**
+   * The members that an operator removed most recently. They cannot rejoin merely because an acceptor's settings name
+   * them.
+   */
   removed: MemberName[];
-  /** Proposers in this zone lead while one of them can. Empty: no zone is preferred. */
+  /** The zone whose proposers are preferred as leaders. Empty: no preference. */
   leaderZone: string;
-  /** The stores that are not simply in the group `default`. */
+  /** The placements of stores. A store without one is in the group `default`. */
   placements: Placement[];
 }
 
-/** The learners that hold a store (R19). */
+/** Assigns a store to a group of learners (R19). */
 export interface Placement {
   /** The log of the store. */
   log: string;
-  /** Its group; during a move, also the group that it moves to. */
+  /** The store's group and, during a move, its target group. */
   groups: string[];
 }
 
@@ -66,16 +72,22 @@ export interface ListedMember {
   address: string;
   /** Empty: none. */
   zone: string;
-  /** An operator has added it. Otherwise a process prefers the address that its own settings give. */
+  /**
+   * True if an operator added the member, in which case `address` overrides the settings. Otherwise a process prefers
+   * the address from its own settings.
+   */
   pinned: boolean;
   /** The group of a learner. Empty: the group `default`. */
   group: string;
 }
 
-/** Whether the cluster would go on, with all its data, if a zone were lost now. */
+/** Whether the cluster would keep running, with all its data, if a zone failed now. */
 export interface ZoneStatus {
   name: string;
-  /** Empty if it would. Otherwise what it would lack first: `quorum`, `proposer`, `learner` or `data`. */
+  /**
+   * Empty if the cluster would survive. Otherwise the first thing that it would lack: `quorum`, `proposer`, `learner`
+   * or `data`.
+   */
   risk: string;
 }
 

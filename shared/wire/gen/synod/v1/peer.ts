@@ -18,7 +18,10 @@ export interface LedLog {
   ballot: Ballot | undefined;
 }
 
-/** After a random 300 to 400 ms without one, the receiver campaigns for the logs that the sender led. */
+/**
+ * Shows that a proposer is alive. After a random 300 to 400 ms without one, the receiver campaigns for the logs that
+ * the sender led.
+ */
 export interface Heartbeat {
   proposer: number;
   /** 8 bytes. */
@@ -27,19 +30,22 @@ export interface Heartbeat {
   ledCount: number;
   /** The exclusive or of a 32-bit hash of each (log, ballot) that it leads. */
   ledDigest: number;
-  /** The sender is in the zone that the cluster prefers for its leaders, and is able to lead. Others then hand their logs over. */
+  /**
+   * True if the sender is in the preferred zone for leaders and is able to lead. Proposers in other zones then hand
+   * their logs over.
+   */
   preferred: boolean;
 }
 
 /** Changes in the logs that the sender leads. */
 export interface LedChange {
-  /** The first page of a full list: drop what was known of the sender's logs. */
+  /** True on the first page of a full list. The receiver then discards what it knew of the sender's logs. */
   full: boolean;
   added: LedLog[];
   removed: string[];
 }
 
-/** Asks for a full list. */
+/** Asks for the full list of logs that the receiver leads. */
 export interface LedQuestion {
 }
 
@@ -58,33 +64,42 @@ export interface Forward {
   /** The remaining time until the caller's deadline. */
   timeoutMs: number;
   /**
-   * The sender's incarnation, 8 bytes. The answer returns it, so that a later start of the sender, which counts its ids from the
-   * beginning again, never takes the answer for its own.
+   * The sender's incarnation, 8 bytes, which the reply echoes. A restarted sender reuses ids, and must not mistake a
+   * reply to its earlier process for its own.
    */
   incarnation: Uint8Array;
-  /** The sender received it from another proposer, which cannot reach the leader. The receiver must not forward it. */
+  /**
+   * True if the sender relays this for another proposer that cannot reach the leader. The receiver must not forward it
+   * again.
+   */
   relayed: boolean;
   /** The caller wants progress events. */
   progress: boolean;
   /** The client asked for FAST, so the leader opens the log for fast voting again when possible. */
   fast: boolean;
-  /** An encoded Values message with `count` entries. They fit into one Accept, and get one answer. */
+  /** An encoded Values message with `count` entries. They fit into one Accept, and get one Forwarded reply. */
   entries: Uint8Array;
   count: number;
-  /** As in Accept. */
+  /** The learners that wait for these entries; see Accept.awaited_by. */
   awaitedBy: number;
 }
 
-/** The entries are chosen in consecutive slots, or all are refused, unless there is a `rest`. */
+/**
+ * The reply to a Forward. Unless `rest` is set, `answer` covers all entries: they were chosen in consecutive slots, or
+ * all refused.
+ */
 export interface Forwarded {
   id: number;
   answer:
     | { $case: "chosen"; value: Chosen }
     | { $case: "refused"; value: Refused }
     | undefined;
-  /** As in Forward. */
+  /** The incarnation from the Forward. */
   incarnation: Uint8Array;
-  /** If the entries fared differently, `answer` is that of the first, and these are those of each of the others. */
+  /**
+   * Set if the entries had different results. `answer` is then for the first entry, and these are for the others, in
+   * order.
+   */
   rest: EntryAnswer[];
 }
 
@@ -95,7 +110,7 @@ export interface EntryAnswer {
 /** Progress of a forwarded proposal, if its caller asked for it. */
 export interface ForwardedProgress {
   id: number;
-  /** As in Forward. */
+  /** The incarnation from the Forward. */
   incarnation: Uint8Array;
   /** Acceptors are identified by their position in the configuration, from 0 on. */
   progress: Progress | undefined;
@@ -103,7 +118,10 @@ export interface ForwardedProgress {
 
 export interface Chosen {
   slot: number;
-  /** The ballot at which the answering proposer saw it chosen. Absent if it learned of it later (a retry). */
+  /**
+   * The ballot at which the replying proposer saw the value chosen. Absent for a retry of a value that was chosen
+   * earlier.
+   */
   ballot?:
     | Ballot
     | undefined;
@@ -124,15 +142,15 @@ export interface Refused {
   leader?:
     | number
     | undefined;
-  /** As in the trailer `synod-reason`. Absent: the general reason of the code. */
+  /** The machine-readable cause, as in the trailer `synod-reason`. Absent: the default reason for `code`. */
   reason?:
     | string
     | undefined;
-  /** If the log has no room for a request id: all slots below this one are chosen. */
+  /** Set if the log has no room for another request id: all slots below this one are chosen. */
   chosenBelow?: number | undefined;
 }
 
-/** Asks the receiver to complete the slots of [from, to): they have votes, but no proposer seems to complete them. */
+/** Asks the receiver to get the slots [from, to) chosen. They have votes, but their proposer seems to have given up. */
 export interface Finish {
   log: string;
   from: number;

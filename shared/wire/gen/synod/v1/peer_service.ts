@@ -15,7 +15,7 @@ export const protobufPackage = "synod.v1";
 export const protobufFileName = "synod/v1/peer_service.proto";
 
 export interface HeartbeatsRequest {
-  /** In the first frame. */
+  /** Only in the first frame. */
   hello: Header | undefined;
   messages: PeerMessage[];
 }
@@ -27,7 +27,7 @@ export interface HeartbeatsResponse {
 }
 
 export interface ForwardingRequest {
-  /** In the first frame. */
+  /** Only in the first frame. */
   hello: Header | undefined;
   messages: PeerMessage[];
 }
@@ -379,10 +379,10 @@ export const FinishResponse: MessageFns<FinishResponse> = {
   },
 };
 
-/** A proposer, as seen by other proposers and learners. */
+/** The calls that a proposer serves to other proposers and to learners. */
 export type PeerServiceService = typeof PeerServiceService;
 export const PeerServiceService = {
-  /** Heartbeats, and the logs that each proposer leads; see the drawing in peer.proto. */
+  /** Streams heartbeats and the logs that each proposer leads; see the diagram in peer.proto. */
   heartbeats: {
     path: "/synod.v1.PeerService/Heartbeats" as const,
     requestStream: true as const,
@@ -392,7 +392,7 @@ export const PeerServiceService = {
     responseSerialize: (value: HeartbeatsResponse): Buffer => Buffer.from(HeartbeatsResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): HeartbeatsResponse => HeartbeatsResponse.decode(value),
   },
-  /** Proposals for a leader, and the answers. */
+  /** Streams proposals to a leader, and its replies back. */
   forwarding: {
     path: "/synod.v1.PeerService/Forwarding" as const,
     requestStream: true as const,
@@ -403,8 +403,8 @@ export const PeerServiceService = {
     responseDeserialize: (value: Buffer): ForwardingResponse => ForwardingResponse.decode(value),
   },
   /**
-   * Asks for slots to be completed that have votes but no quorum; learners use this, too. It is answered at once. Ask again while
-   * the slots are not complete.
+   * Asks the proposer to finish slots that have votes but no quorum; learners call this too. It returns without waiting
+   * for the result, so repeat it until the slots are chosen.
    */
   finish: {
     path: "/synod.v1.PeerService/Finish" as const,
@@ -418,13 +418,13 @@ export const PeerServiceService = {
 } as const;
 
 export interface PeerServiceServer extends UntypedServiceImplementation {
-  /** Heartbeats, and the logs that each proposer leads; see the drawing in peer.proto. */
+  /** Streams heartbeats and the logs that each proposer leads; see the diagram in peer.proto. */
   heartbeats: handleBidiStreamingCall<HeartbeatsRequest, HeartbeatsResponse>;
-  /** Proposals for a leader, and the answers. */
+  /** Streams proposals to a leader, and its replies back. */
   forwarding: handleBidiStreamingCall<ForwardingRequest, ForwardingResponse>;
   /**
-   * Asks for slots to be completed that have votes but no quorum; learners use this, too. It is answered at once. Ask again while
-   * the slots are not complete.
+   * Asks the proposer to finish slots that have votes but no quorum; learners call this too. It returns without waiting
+   * for the result, so repeat it until the slots are chosen.
    */
   finish: handleUnaryCall<FinishRequest, FinishResponse>;
 }

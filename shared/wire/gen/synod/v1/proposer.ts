@@ -20,8 +20,9 @@ export const Protocol = {
   /** PROTOCOL_MULTI - The log's leader gives the proposal the next slot. */
   PROTOCOL_MULTI: 2,
   /**
-   * PROTOCOL_FAST - Directly to the acceptors, without a leader: two message delays if no other proposer sends a value at the same time. If this
-   * is not possible, the proposal is recovered, or handled like MULTI or BASIC; the answer says so.
+   * PROTOCOL_FAST - Fast Paxos: the value goes directly to the acceptors, without a leader, and takes two message delays unless another
+   * proposer sends one at the same time. If that fails, the proposal is recovered, or handled like MULTI or BASIC;
+   * `path` in the response says which.
    */
   PROTOCOL_FAST: 3,
 } as const;
@@ -56,16 +57,22 @@ export namespace Path {
   export type PATH_CLASSIC = typeof Path.PATH_CLASSIC;
 }
 
-/** The progress of a proposal, for callers that asked for it. It is for information only; the answer decides. */
+/**
+ * A step in a proposal's progress, reported to callers that ask for it. It is informational; only the final response is
+ * authoritative.
+ */
 export const ProgressKind = {
   PROGRESS_KIND_UNSPECIFIED: 0,
-  /** PROGRESS_KIND_FORWARDED - It was forwarded to another proposer. */
+  /** PROGRESS_KIND_FORWARDED - The proposal was forwarded to another proposer. */
   PROGRESS_KIND_FORWARDED: 1,
-  /** PROGRESS_KIND_PROMISED - An acceptor has promised the ballot at which it is, or will be, proposed. */
+  /** PROGRESS_KIND_PROMISED - An acceptor promised the ballot at which the proposal is, or will be, sent. */
   PROGRESS_KIND_PROMISED: 2,
-  /** PROGRESS_KIND_ACCEPTED - An acceptor voted for it. */
+  /** PROGRESS_KIND_ACCEPTED - An acceptor voted for the proposal. */
   PROGRESS_KIND_ACCEPTED: 3,
-  /** PROGRESS_KIND_UNTOLD - There will be no more progress events for it: too many proposals are followed, or the caller reads too slowly. */
+  /**
+   * PROGRESS_KIND_UNTOLD - No more progress will be reported for this proposal, because too many are being tracked or the caller reads too
+   * slowly.
+   */
   PROGRESS_KIND_UNTOLD: 4,
 } as const;
 
@@ -101,17 +108,18 @@ export namespace Leading {
 export interface ProposeStreamHello {
   header: Header | undefined;
   log: string;
-  /** MULTI only. */
+  /** Streams support only MULTI. */
   protocol: Protocol;
   /** The client's key, as in ProposeRequest. Empty: the proposer generates a key and opens a session for it. */
   client: Uint8Array;
-  /** The session to continue. 0 with a client: the proposer opens one. */
+  /** The session to continue. If it is 0 and `client` is set, the proposer opens a session. */
   session?:
     | number
     | undefined;
   /**
-   * If this hello opens the session: a number takes effect only after all lower ones have, or are acknowledged. One that comes too
-   * early, as after a change of leader, is refused with ABORTED and the reason "out-of-order". Send it again after the earlier ones.
+   * Applies only if this hello opens the session. If true, a proposal takes effect only after all lower sequence
+   * numbers have, or are acknowledged. One that arrives too early, as after a change of leader, is refused with ABORTED
+   * and the reason "out-of-order"; send it again after the earlier ones.
    */
   ordered?: boolean | undefined;
 }
@@ -120,23 +128,23 @@ export interface ProposeStreamWelcome {
   /** What a later hello must send as `client` to continue this session. */
   client: Uint8Array;
   session: number;
-  /** How many numbers above the acknowledged one the session accepts. */
+  /** How many sequence numbers above the acknowledged one the session accepts. */
   window: number;
   /** The leader of the log, which receives the proposals. */
   leader?:
     | number
     | undefined;
-  /** Its host:port, if it is not this proposer. A stream opened there saves a hop. */
+  /** The leader's host:port, if the leader is another proposer. Opening the stream there saves a hop. */
   leaderAddress: string;
 }
 
-/** Proposals with the numbers first_sequence, first_sequence + 1, …, one per payload. */
+/** Proposals with the sequence numbers first_sequence, first_sequence + 1, …, one per payload. */
 export interface Proposals {
   firstSequence: number;
   payloads: Uint8Array[];
   /** The client has the answers to all numbers up to this one and will not ask for them again. */
   acknowledged: number;
-  /** Some of these were sent before. */
+  /** True if some of these proposals were sent before. */
   retry: boolean;
   /** Report the progress of each proposal. */
   progress: boolean;
@@ -149,7 +157,7 @@ export interface ProposalsChosen {
   firstSequence: number;
   count: number;
   firstSlot: number;
-  /** Absent if the answer came from a learner. */
+  /** The ballot at which they were chosen. Absent for retries whose slots were looked up at a learner. */
   ballot?: Ballot | undefined;
   leader?: number | undefined;
 }
@@ -164,7 +172,7 @@ export interface ProposalsRefused {
   outcome: Outcome;
   /** host:port of the proposer to try instead. */
   leader: string;
-  /** As in the trailer `synod-reason`. */
+  /** The machine-readable cause, as in the trailer `synod-reason`. */
   reason?: string | undefined;
 }
 
@@ -172,13 +180,13 @@ export interface Progress {
   /** On a stream: the sequence number of the proposal. */
   sequence: number;
   kind: ProgressKind;
-  /** FORWARDED: the proposer. PROMISED, ACCEPTED: the acceptor. */
+  /** The id of the proposer (for FORWARDED) or of the acceptor (for PROMISED and ACCEPTED). */
   member: number;
-  /** PROMISED, ACCEPTED. */
+  /** Set for PROMISED and ACCEPTED. */
   ballot?:
     | Ballot
     | undefined;
-  /** ACCEPTED. */
+  /** Set for ACCEPTED. */
   slot?: number | undefined;
 }
 
@@ -192,15 +200,18 @@ export interface ProposerLog {
     | undefined;
   /** The slot for the next proposal. 0 unless this proposer leads the log. */
   next: number;
-  /** All slots below are chosen. */
+  /** All slots below this one are chosen. */
   watermark: number;
   floor: number;
-  /** Proposals that were sent but are not yet chosen, and proposals that were not sent yet. */
+  /** The numbers of proposals sent but not yet chosen (`in_flight`), and not yet sent (`queued`). */
   inFlight: number;
   queued: number;
-  /** Why this proposer stopped the log at the last attempt. Empty if it is not stopped. */
+  /** The error with which this proposer stopped the log when it last tried to lead it. Empty if the log is not stopped. */
   stopped: string;
-  /** It leads the log without its session table, so it takes no values until a learner has sent that. */
+  /**
+   * True if this proposer leads the log but is still waiting for a learner to send its session table. Until then it
+   * proposes no values.
+   */
   lacksTable: boolean;
 }
 

@@ -35,33 +35,38 @@ export interface ProposeRequest {
   header:
     | Header
     | undefined;
-  /** 1 to 256 bytes. */
+  /** The log's name, 1 to 256 bytes. */
   log: string;
   protocol: Protocol;
   /** 1 byte to 1.5 MiB. Synod does not interpret it. */
   payload: Uint8Array;
   /**
-   * The client's key: 32 random bytes, from which the proposer derives the client id that answers and entries show. Processes must
-   * not share a key: generate a new one after a fork, and in a machine that was copied while running. 16 bytes are taken as the id
-   * itself, which every reader of the log can then use. Empty: the proposer uses a session of its own.
+   * The client's secret key: 32 random bytes, from which the proposer derives the client id shown in responses and
+   * entries. Processes must not share a key, so generate a new one after a fork, or in a machine that was cloned while
+   * running. A 16-byte value is used as the id itself, which any reader of the log could then reuse. Empty: the
+   * proposer uses a session of its own.
    */
   client: Uint8Array;
   /** The session returned by OpenSession. */
   session: number;
   /**
-   * The client's number for this proposal, from 1 on. ALREADY_EXISTS: the number was used for other bytes, and this proposal had
-   * no effect. The same bytes under the same number are a retry.
+   * The client's sequence number for this proposal, counted from 1. The same number with the same payload is a retry.
+   * With a different payload, the call fails with ALREADY_EXISTS and has no effect.
    */
   sequence: number;
   /** The client has the answers to all numbers up to this one and will not ask for them again. */
   acknowledged: number;
-  /** This proposal was sent before, to any proposer. */
+  /** True if this proposal was sent before, to any proposer. */
   retry: boolean;
-  /** FAST: propose a decree, that is, the value of slot 0. BASIC always does. Such a proposal has no session and no sequence. */
+  /**
+   * With protocol FAST: propose a decree, that is, the value of slot 0, as BASIC always does. A decree has no session
+   * and no sequence.
+   */
   decree: boolean;
   /**
-   * Up to 256 bytes, such as a UUID. For at least five minutes, the same id and payload give the same slot of this log at every
-   * proposer, and another payload is refused. It takes the place of `client`, `session` and `sequence`. A decree needs none.
+   * An idempotency key of up to 256 bytes, such as a UUID. For at least five minutes, the same id and payload return
+   * the same slot of this log at every proposer, and the same id with another payload is refused. Use it instead of
+   * `client`, `session` and `sequence`. A decree needs none.
    */
   requestId?: string | undefined;
 }
@@ -69,7 +74,7 @@ export interface ProposeRequest {
 export interface ProposeResponse {
   log: string;
   slot: number;
-  /** The ballot at which it was seen chosen. Absent if the answer came from a learner (a retry). */
+  /** The ballot at which the value was seen chosen. Absent for a retry whose slot was looked up at a learner. */
   ballot?:
     | Ballot
     | undefined;
@@ -79,17 +84,21 @@ export interface ProposeResponse {
     | undefined;
   /** For a decree: the chosen value. Otherwise empty, because it is the proposed value. */
   payload: Uint8Array;
-  /** False only for a decree: another proposal was chosen first. */
+  /** Whether the caller's value was chosen. False only for a decree in which another proposal won. */
   own: boolean;
-  /** The id under which it was proposed. If the request had none, it is the proposer's own, which requests may not use. */
+  /**
+   * `client`, `session` and `sequence` identify the proposal. If the request had none, they are the proposer's own, and
+   * must not be used in requests.
+   */
   client: Uint8Array;
   session: number;
   sequence: number;
-  /** FAST: how it was chosen. */
+  /** For protocol FAST: how the value was chosen. */
   path: Path;
   /**
-   * Decrees: the number of ballots that this proposer tried, including the fast one. FAST in a log: how often the proposal was
-   * sent, to acceptors or to a leader; after losing a slot, it is sent again for the next. 0 if unknown.
+   * For a decree, the number of ballots that this proposer tried, including the fast one. For a FAST proposal in a log,
+   * how many times it was sent, to acceptors or to a leader; a proposal that loses a slot is sent again for the next. 0
+   * if unknown.
    */
   rounds: number;
   /** host:port of the leader, if another proposer leads the log. Later proposals save a hop if they go there. */
@@ -111,7 +120,7 @@ export interface ProposeStreamRequest {
   hello:
     | ProposeStreamHello
     | undefined;
-  /** Up to 256; with more, the stream ends with INVALID_ARGUMENT. */
+  /** At most 256 per message; more end the stream with INVALID_ARGUMENT. */
   proposals: Proposals[];
 }
 
@@ -120,7 +129,7 @@ export interface ProposeStreamResponse {
   welcome: ProposeStreamWelcome | undefined;
   chosen: ProposalsChosen[];
   refused: ProposalsRefused[];
-  /** For proposals that asked for it, always before the answer. */
+  /** Progress events of the proposals that asked for them. They always precede the proposal's result. */
   progress: Progress[];
 }
 
@@ -132,17 +141,20 @@ export interface OpenSessionRequest {
    * use a new key.
    */
   client: Uint8Array;
-  /** FAST: open the session in the same way as the following proposals, so that the first of them needs no leader. Absent: MULTI. */
+  /**
+   * The protocol with which to open the session. Use FAST before FAST proposals, so that opening needs no leader.
+   * Absent: MULTI.
+   */
   protocol: Protocol;
-  /** As in ProposeStreamHello. The first opening of a session decides. */
+  /** See ProposeStreamHello.ordered. It is fixed when the session is first opened. */
   ordered?: boolean | undefined;
 }
 
 export interface OpenSessionResponse {
   client: Uint8Array;
-  /** The slot in which the session was opened. Every proposal names it. */
+  /** The session's id, which is the slot in which it was opened. Every proposal must carry it. */
   session: number;
-  /** How many numbers above the acknowledged one the session accepts. */
+  /** How many sequence numbers above the acknowledged one the session accepts. */
   window: number;
 }
 
@@ -183,11 +195,17 @@ export interface ProposerServiceStatusResponse {
   activity:
     | Activity
     | undefined;
-  /** The number of logs that it leads and whose session tables it has: these go on without a learner. Absent: not reported. */
+  /**
+   * The number of led logs whose session tables are loaded, and which therefore keep working without a learner. Absent:
+   * not reported.
+   */
   ledWithTable?:
     | number
     | undefined;
-  /** The first 100 logs that it stopped at the last attempt, because a rule was broken in them. */
+  /**
+   * The first 100 logs that this proposer stopped when it last tried to lead them, because it found a Paxos rule
+   * violated.
+   */
   stoppedLogs: string[];
 }
 
@@ -195,13 +213,13 @@ export interface ProposerServiceLogsRequest {
   header:
     | Header
     | undefined;
-  /** Only this log. */
+  /** If set, return only this log. */
   log: string;
-  /** Only names after this one. */
+  /** For paging: return only logs whose names sort after this one. */
   after: string;
-  /** 0: the server's maximum. */
+  /** The maximum number of logs to return. 0: the server's maximum. */
   limit: number;
-  /** Includes Synod's internal logs. */
+  /** Whether to include Synod's internal logs. */
   all: boolean;
   /** Only logs that this proposer leads. */
   led: boolean;
@@ -209,7 +227,7 @@ export interface ProposerServiceLogsRequest {
 
 export interface ProposerServiceLogsResponse {
   logs: ProposerLog[];
-  /** There are more logs after the last of these. Only on a full page. */
+  /** Whether more logs follow. Set only on a full page. */
   more: boolean;
 }
 
@@ -217,7 +235,7 @@ export interface HistoryRequest {
   header:
     | Header
     | undefined;
-  /** Only of this log. */
+  /** If set, return only proposals for this log. */
   log: string;
   /** Only clients whose id starts with these bytes, at most 16. */
   client: Uint8Array;
@@ -229,11 +247,11 @@ export interface HistoryRequest {
   slot?:
     | number
     | undefined;
-  /** Only records below this number. 0: start with the newest. */
+  /** For paging: return only records with a number below this one. 0: start with the newest. */
   before: number;
-  /** 1 to 1,000. 0: 100. */
+  /** The maximum number of records, 1 to 1,000. 0 means 100. */
   limit: number;
-  /** Includes openings of sessions. */
+  /** Whether to include openings of sessions. */
   sessions: boolean;
 }
 
@@ -254,7 +272,7 @@ export interface HistoryResponse {
   counts: ProposalCount[];
   /** The number of proposals that ended at this proposer since its start. Records are numbered from 1 to this. */
   ended: number;
-  /** The number of records kept, and its maximum (history.proposals). */
+  /** The number of records in memory, and its limit (the setting `history.proposals`). */
   kept: number;
   keptMax: number;
   uptimeMs: number;
@@ -264,12 +282,12 @@ export interface ProposerServiceReachRequest {
   header:
     | Header
     | undefined;
-  /** As the planned configuration has it. */
+  /** The acceptor to test, with its address and disk from the planned configuration. */
   acceptor: ConfigurationMember | undefined;
 }
 
 export interface ProposerServiceReachResponse {
-  /** For people: why that acceptor does not answer on its disk. Empty if it does. */
+  /** A human-readable reason why the acceptor is unreachable or has the wrong disk. Empty on success. */
   trouble: string;
 }
 
@@ -1918,7 +1936,10 @@ export const ProposerServiceService = {
     responseSerialize: (value: ProposeResponse): Buffer => Buffer.from(ProposeResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): ProposeResponse => ProposeResponse.decode(value),
   },
-  /** The same, with progress events: which acceptors promised and voted. The last message is the answer. */
+  /**
+   * Like Propose, but streams progress events that show which acceptors promised and voted. The last message has the
+   * result.
+   */
   proposeWithProgress: {
     path: "/synod.v1.ProposerService/ProposeWithProgress" as const,
     requestStream: false as const,
@@ -1973,7 +1994,7 @@ export const ProposerServiceService = {
       Buffer.from(ProposerServiceStatusResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): ProposerServiceStatusResponse => ProposerServiceStatusResponse.decode(value),
   },
-  /** The logs that it leads or whose leader it knows, by name, in pages. */
+  /** Lists the logs that this proposer leads or whose leader it knows, sorted by name, in pages. */
   logs: {
     path: "/synod.v1.ProposerService/Logs" as const,
     requestStream: false as const,
@@ -1995,7 +2016,7 @@ export const ProposerServiceService = {
     responseSerialize: (value: HistoryResponse): Buffer => Buffer.from(HistoryResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): HistoryResponse => HistoryResponse.decode(value),
   },
-  /** Before a change of the acceptors: whether this proposer reaches a new one. Nothing changes. */
+  /** Tests whether this proposer can reach a new acceptor, before a reconfiguration. Changes nothing. */
   reach: {
     path: "/synod.v1.ProposerService/Reach" as const,
     requestStream: false as const,
@@ -2012,7 +2033,10 @@ export const ProposerServiceService = {
 export interface ProposerServiceServer extends UntypedServiceImplementation {
   /** Proposes one value and waits until it is chosen. The default deadline is 5 s. */
   propose: handleUnaryCall<ProposeRequest, ProposeResponse>;
-  /** The same, with progress events: which acceptors promised and voted. The last message is the answer. */
+  /**
+   * Like Propose, but streams progress events that show which acceptors promised and voted. The last message has the
+   * result.
+   */
   proposeWithProgress: handleServerStreamingCall<ProposeWithProgressRequest, ProposeWithProgressResponse>;
   /** Proposes many values, pipelined, in one session. */
   proposeStream: handleBidiStreamingCall<ProposeStreamRequest, ProposeStreamResponse>;
@@ -2022,11 +2046,11 @@ export interface ProposerServiceServer extends UntypedServiceImplementation {
   moveLeader: handleUnaryCall<MoveLeaderRequest, MoveLeaderResponse>;
   /** The state of the process, its links and queues. */
   status: handleUnaryCall<ProposerServiceStatusRequest, ProposerServiceStatusResponse>;
-  /** The logs that it leads or whose leader it knows, by name, in pages. */
+  /** Lists the logs that this proposer leads or whose leader it knows, sorted by name, in pages. */
   logs: handleUnaryCall<ProposerServiceLogsRequest, ProposerServiceLogsResponse>;
   /** The outcome of recent proposals, newest first, in pages. */
   history: handleUnaryCall<HistoryRequest, HistoryResponse>;
-  /** Before a change of the acceptors: whether this proposer reaches a new one. Nothing changes. */
+  /** Tests whether this proposer can reach a new acceptor, before a reconfiguration. Changes nothing. */
   reach: handleUnaryCall<ProposerServiceReachRequest, ProposerServiceReachResponse>;
 }
 

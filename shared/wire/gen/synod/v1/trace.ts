@@ -18,20 +18,24 @@ export const TraceKind = {
   TRACE_KIND_SENT: 1,
   TRACE_KIND_RECEIVED: 2,
   /**
-   * TRACE_KIND_PROPOSED - A proposer received proposals from clients. `count` is their number. `proposal` identifies one of them, if it is a decree or
-   * the follower looks for a proposal. `word`: multi, basic, fast, or session for the opening of one.
+   * TRACE_KIND_PROPOSED - A proposer received `count` proposals from clients. `proposal` identifies one of them, if it is a decree or the
+   * trace is filtered by proposal. `word` is multi, basic, fast, or session (the opening of one).
    */
   TRACE_KIND_PROPOSED: 3,
   /**
-   * TRACE_KIND_ANSWERED - It answered clients. `word`: chosen, with the slots, or refused, with `why` in the form "CODE, outcome none: message"
-   * (or "outcome unknown"). For a FAST proposal that was chosen, `why` is how: fast, recovered, classic.
+   * TRACE_KIND_ANSWERED - A proposer answered clients. `word` is chosen (the slots are set) or refused (`why` is "CODE, outcome none:
+   * message", or the same with "outcome unknown"). For a chosen FAST proposal, `why` is the path: fast, recovered or
+   * classic.
    */
   TRACE_KIND_ANSWERED: 4,
-  /** TRACE_KIND_CAMPAIGN - It campaigns for the log; `why` is the reason. `word` is "override" if it overrides the leader's grace period. */
+  /**
+   * TRACE_KIND_CAMPAIGN - A proposer began an election for the log, for the reason in `why`. `word` is "override" if it overrides the
+   * leader's grace period.
+   */
   TRACE_KIND_CAMPAIGN: 5,
-  /** TRACE_KIND_LEADER - It started or stopped leading the log. `word`: taken, resigned, lost. */
+  /** TRACE_KIND_LEADER - A proposer started or stopped leading the log. `word` is taken, resigned or lost. */
   TRACE_KIND_LEADER: 6,
-  /** TRACE_KIND_QUORUM - A phase reached its quorum, or failed. `phase`, `protocol`; `word`: reached, rejected, timeout. */
+  /** TRACE_KIND_QUORUM - The `phase` of a `protocol` reached its quorum, or failed. `word` is reached, rejected or timeout. */
   TRACE_KIND_QUORUM: 7,
   /**
    * TRACE_KIND_CHOSEN - A phase-2 quorum voted for these slots at this ballot, or a fast quorum at a fast ballot, so their values are chosen. `word`
@@ -42,13 +46,13 @@ export const TraceKind = {
   TRACE_KIND_NO_OP: 9,
   /** TRACE_KIND_REPROPOSED - Phase 1 found votes in these slots, so their values are proposed again. */
   TRACE_KIND_REPROPOSED: 10,
-  /** TRACE_KIND_UNFOUND - The answers had no value for these slots below a watermark, so nothing is sent for them. */
+  /** TRACE_KIND_UNFOUND - Phase 1 found no value for these slots although they are below a watermark, so the proposer sends nothing for them. */
   TRACE_KIND_UNFOUND: 11,
   /** TRACE_KIND_PROMISED - An acceptor promised the ballot. `word` is the purpose: lead, decree, finish, open. */
   TRACE_KIND_PROMISED: 12,
   /**
-   * TRACE_KIND_VOTED - An acceptor voted for these slots at this ballot. No other member is told before the vote is SYNCED. At a fast ballot, which
-   * does not name a proposer, `peer` is the sender of the value, and `value` is how it starts.
+   * TRACE_KIND_VOTED - An acceptor voted for these slots at this ballot. No other member learns of the vote before it is SYNCED. A fast
+   * ballot does not identify a proposer, so `peer` then names the sender, and `value` has the value's first bytes.
    */
   TRACE_KIND_VOTED: 13,
   /**
@@ -64,11 +68,11 @@ export const TraceKind = {
   TRACE_KIND_LEARNED: 17,
   /** TRACE_KIND_APPLIED - The learner applied these slots. */
   TRACE_KIND_APPLIED: 18,
-  /** TRACE_KIND_GAP - A learner is missing these slots. `word` is whom it asks: acceptors, learners, finish (a proposer). */
+  /** TRACE_KIND_GAP - A learner is missing these slots. `word` says whom it asks for them: acceptors, learners, or finish (a proposer). */
   TRACE_KIND_GAP: 19,
   /** TRACE_KIND_PEER - The state of another member, `peer`, changed. `word`: up, silent, refused, gone. */
   TRACE_KIND_PEER: 20,
-  /** TRACE_KIND_PAUSE - This process was blocked; `why` says for how long. */
+  /** TRACE_KIND_PAUSE - This process was paused or its event loop was blocked; `why` says for how long. */
   TRACE_KIND_PAUSE: 21,
   /**
    * TRACE_KIND_OPENED - A log is open for fast voting at `ballot`, from slot `first` on. Reported by the proposer whose fast ballot was promised, and
@@ -79,11 +83,14 @@ export const TraceKind = {
   TRACE_KIND_CLOSED: 23,
   /** TRACE_KIND_COLLISION - A proposer detected that the fast votes in slot `first` went to several values, and that none can get a fast quorum. */
   TRACE_KIND_COLLISION: 24,
-  /** TRACE_KIND_RECOVERING - The proposer that opened a fast ballot treats the votes there, only in slot `first`, as promises for `ballot`, its successor. */
+  /**
+   * TRACE_KIND_RECOVERING - The proposer that opened a fast ballot recovers slot `first`, by treating that slot's fast votes as promises for
+   * the next ballot, `ballot`.
+   */
   TRACE_KIND_RECOVERING: 25,
   /**
-   * TRACE_KIND_LEFT - This proposer now sends the FAST proposals of a log to a leader. `word`: collided, led, unreachable (no fast quorum answers),
-   * unknown (the fate of a slot was not known in time).
+   * TRACE_KIND_LEFT - This proposer gave up fast voting in a log, and now sends FAST proposals to a leader. `word` is the reason:
+   * collided, led, unreachable (no fast quorum answers), or unknown (a slot's result was not learned in time).
    */
   TRACE_KIND_LEFT: 26,
   /** TRACE_KIND_REVISION - A store has applied the command in this slot. `number` is its revision afterwards. */
@@ -125,21 +132,27 @@ export namespace TraceKind {
 
 export const TraceMessage = {
   TRACE_MESSAGE_UNSPECIFIED: 0,
-  /** TRACE_MESSAGE_ASK - A Prepare that only asks. Nothing changes. */
+  /** TRACE_MESSAGE_ASK - A Prepare with `ask` set (a pre-vote), which changes nothing. */
   TRACE_MESSAGE_ASK: 1,
   TRACE_MESSAGE_PREPARE: 2,
   TRACE_MESSAGE_WOULD_PROMISE: 3,
-  /** TRACE_MESSAGE_PROMISE - `votes` has the reported votes. */
+  /** TRACE_MESSAGE_PROMISE - The event's `votes` field has the reported votes. */
   TRACE_MESSAGE_PROMISE: 4,
-  /** TRACE_MESSAGE_REJECT - `higher` and `word` as in REJECTED. For a conflict at a fast ballot, `value` is the one that was voted for. */
+  /**
+   * TRACE_MESSAGE_REJECT - `higher` and `word` are as for TRACE_KIND_REJECTED. For a conflict at a fast ballot, `value` is the one that the
+   * acceptor voted for.
+   */
   TRACE_MESSAGE_REJECT: 5,
-  /** TRACE_MESSAGE_ACCEPT - `word` is session if its only entry opens a session. */
+  /** TRACE_MESSAGE_ACCEPT - `word` is "session" if the Accept's only entry opens a session. */
   TRACE_MESSAGE_ACCEPT: 6,
-  /** TRACE_MESSAGE_ACCEPTED - The opener of a fast ballot also receives this for values that others sent, with the `value`. */
+  /**
+   * TRACE_MESSAGE_ACCEPTED - The proposer that opened a fast ballot also receives this for values that other proposers sent, and `value` is then
+   * set.
+   */
   TRACE_MESSAGE_ACCEPTED: 7,
   /** TRACE_MESSAGE_VOTES - From an acceptor to learners. */
   TRACE_MESSAGE_VOTES: 8,
-  /** TRACE_MESSAGE_FORWARD - A proposal passed to the leader, and the answer; `number` is the sender's number for it. */
+  /** TRACE_MESSAGE_FORWARD - A proposal forwarded to the leader, and the reply. `number` is the id that the sender gave it. */
   TRACE_MESSAGE_FORWARD: 9,
   TRACE_MESSAGE_FORWARDED: 10,
   /** TRACE_MESSAGE_TAKE_OVER - Asks a proposer to campaign for the log at once. */
@@ -156,7 +169,7 @@ export const TraceMessage = {
   TRACE_MESSAGE_TELL: 15,
   TRACE_MESSAGE_ALIVE: 16,
   TRACE_MESSAGE_HEARTBEAT: 17,
-  /** TRACE_MESSAGE_ANY - Fast voting is open at this fast ballot from slot `first` on; and the acceptor's answer. */
+  /** TRACE_MESSAGE_ANY - ANY opens fast voting at this ballot from slot `first` on. OPENED is the acceptor's reply. */
   TRACE_MESSAGE_ANY: 18,
   TRACE_MESSAGE_OPENED: 19,
 } as const;
@@ -216,12 +229,12 @@ export interface TraceVotes {
 }
 
 export interface TraceEvent {
-  /** Counts all events of the role since it has followers, from 1 on. */
+  /** Numbers the role's events from 1, counting since tracing was turned on by a follower. */
   sequence: number;
   /** The role's monotonic clock, in microseconds. */
   timeUs: number;
   kind: TraceKind;
-  /** For SENT and RECEIVED. */
+  /** The type of message, for SENT and RECEIVED. */
   message: TraceMessage;
   /** Empty if the event belongs to no log. */
   log: string;
@@ -232,19 +245,19 @@ export interface TraceEvent {
   /** The slots [first, first + count). */
   first?: number | undefined;
   count: number;
-  /** The sender or receiver. Number 0: all members of that role. */
+  /** The other party: the sender or receiver. A `peer` of 0 means all members of that role. */
   peerRole: Role;
   peer: number;
   /**
-   * The sequence number of the event that directly caused this one: the message being handled. 0: a timer, or the sending of
-   * batched messages.
+   * The `sequence` of the event that directly caused this one, which is the receipt of the message being handled. 0 for
+   * a timer, or for the sending of batched messages.
    */
   cause: number;
-  /** For FORWARD, FORWARDED and REVISION. */
+  /** The forward's id for FORWARD and FORWARDED; the store's revision for REVISION. */
   number: number;
-  /** One of the words listed for the kind. */
+  /** A keyword. Each TraceKind lists its possible values. */
   word: string;
-  /** For people. */
+  /** A human-readable explanation. */
   why: string;
   phase: TracePhase;
   /** For QUORUM and CHOSEN: basic, multi, fast, probe, finish. */
@@ -252,11 +265,11 @@ export interface TraceEvent {
   proposal:
     | TraceProposal
     | undefined;
-  /** If `values` is set: the first 64 bytes of the payload in slot `first`. */
+  /** The first 64 bytes of the payload in slot `first`, if the Follow request set `values`. */
   value: Uint8Array;
   /** For PROMISE: the first 8 ranges. */
   votes: TraceVotes[];
-  /** For ANSWERED and FORWARDED, if refused. */
+  /** For a refusal in ANSWERED or FORWARDED: whether the proposal may have taken effect. */
   outcome: Outcome;
   /** For REVISION: by how much the command has raised the revision. */
   revisions: number;

@@ -20,17 +20,17 @@ export interface TraceServiceFollowRequest {
     | undefined;
   /** Only events of this log. Empty: all logs. */
   log: string;
-  /** Only events of this proposal: its own, those of the slots that it is put in, and phase 1 of `log`. */
+  /** If set, send only the events of this proposal, of the slots that it is proposed in, and of phase 1 in `log`. */
   proposal:
     | TraceProposal
     | undefined;
   /** How many events may wait for this follower before more are dropped, 1 to 262,144. 0: 16,384. */
   queueEvents: number;
-  /** Include the beginnings of values; those of stores are for operators only. */
+  /** Include the first bytes of values. For stores, only operators get them. */
   values: boolean;
   /** Include the messages of an idle cluster, and Synod's internal logs (`synod.`). */
   idle: boolean;
-  /** Include the logs of stores, which are internal logs, also without `idle`. */
+  /** Include the logs of stores even without `idle`. They count as internal logs. */
   stores: boolean;
 }
 
@@ -43,8 +43,8 @@ export interface TraceServiceFollowResponse {
   wallUs: number;
   events: TraceEvent[];
   /**
-   * The number of events dropped since the stream began, because this follower was too slow, or because there were more events
-   * than its budget allows: 1,000 at once, and then 100 per second.
+   * The number of events dropped since the stream began, because this follower was too slow or exceeded its rate limit
+   * (a burst of 1,000, then 100 per second).
    */
   dropped: number;
 }
@@ -53,7 +53,10 @@ export interface TraceServiceRecentRequest {
   header:
     | Header
     | undefined;
-  /** Only steps with a higher `sequence`. It counts only together with the `start` of an earlier response. */
+  /**
+   * Return only steps with a higher `sequence`. Ignored unless `start` is the value from an earlier response of the
+   * same process.
+   */
   after: number;
   start: number;
 }
@@ -61,31 +64,35 @@ export interface TraceServiceRecentRequest {
 export interface TraceServiceRecentResponse {
   role: Role;
   id: number;
-  /** Another number after each restart of the role. */
+  /** Identifies this run of the process; it changes with each restart. */
   start: number;
-  /** As for Follow. */
+  /** The role's monotonic and wall clocks, as in TraceServiceFollowResponse. */
   timeUs: number;
   wallUs: number;
   /** The oldest first, as many as fit into a message. Ask with `after` for the rest. */
   steps: TraceStep[];
-  /** The role remembers all steps from this sequence number on, and of the earlier ones those in `lasting`. */
+  /**
+   * The role still has all steps from sequence number `first` on. Of the earlier steps, it has only those listed in
+   * `lasting`.
+   */
   first: number;
   lasting: number[];
   /**
-   * What waits for its answer at a proposer now: for each log one PROPOSED, which has taken as long as its oldest proposal.
-   * Of very many logs, those that have waited longest.
+   * The proposals currently unanswered at a proposer: one PROPOSED step per log, whose `took_us` is the age of its
+   * oldest proposal. If there are very many logs, only those that have waited longest.
    */
   waiting: TraceStep[];
 }
 
-/** An event with the time that led up to it. Its `sequence` counts the steps of the role, from 1 on. */
+/** An event with the duration of the work that led to it. The event's `sequence` numbers the role's steps from 1. */
 export interface TraceStep {
   event:
     | TraceEvent
     | undefined;
   /**
-   * CHOSEN and QUORUM: since the acceptors were asked. VOTED and PROMISED, which are reported once they are durable: the wait for
-   * the disk. ANSWERED: since the proposal came, from `peer` if it was forwarded. A learner reports it for its commands of a store.
+   * The duration. For CHOSEN and QUORUM, the time since the request to the acceptors. For VOTED and PROMISED, which are
+   * reported once durable, the wait for the disk. For ANSWERED, the time since the proposal arrived (from `peer`, if it
+   * was forwarded); a learner also reports ANSWERED for its own store commands.
    */
   tookUs: number;
   /** For APPLIED in a store: its revision afterwards, and by how much the slot has raised it. */
@@ -602,8 +609,9 @@ export const TraceStep: MessageFns<TraceStep> = {
 };
 
 /**
- * Shows people and tools what happens in a role. Every role serves it. A role never waits for its followers: events that exceed a
- * follower's queue or budget are dropped and counted. Without followers, only the steps of `Recent` are recorded.
+ * Streams the internal events of a role, for debugging and tools. Every role serves it. A role never waits for a trace
+ * client ("follower"): events beyond a follower's queue or rate limit are dropped and counted. Without followers, only
+ * the steps for `Recent` are recorded.
  */
 export type TraceServiceService = typeof TraceServiceService;
 export const TraceServiceService = {
@@ -620,8 +628,8 @@ export const TraceServiceService = {
     responseDeserialize: (value: Buffer): TraceServiceFollowResponse => TraceServiceFollowResponse.decode(value),
   },
   /**
-   * The steps that the role remembers, of users' logs and stores: its last 8,192, and beyond those the last 1,024 of slots that took
-   * 50 ms or more, and the last 1,024 about leaders and refused ballots. A restart drops them all. They hold no values.
+   * Returns the role's recent steps in users' logs and stores, without values. The role keeps its last 8,192 steps in
+   * memory, plus the last 1,024 of slots that took 50 ms or more, and the last 1,024 about leaders and refused ballots.
    */
   recent: {
     path: "/synod.v1.TraceService/Recent" as const,
@@ -640,8 +648,8 @@ export interface TraceServiceServer extends UntypedServiceImplementation {
   /** Every event from now on, until the caller ends the stream. A role refuses more than 16 followers with RESOURCE_EXHAUSTED. */
   follow: handleServerStreamingCall<TraceServiceFollowRequest, TraceServiceFollowResponse>;
   /**
-   * The steps that the role remembers, of users' logs and stores: its last 8,192, and beyond those the last 1,024 of slots that took
-   * 50 ms or more, and the last 1,024 about leaders and refused ballots. A restart drops them all. They hold no values.
+   * Returns the role's recent steps in users' logs and stores, without values. The role keeps its last 8,192 steps in
+   * memory, plus the last 1,024 of slots that took 50 ms or more, and the last 1,024 about leaders and refused ballots.
    */
   recent: handleUnaryCall<TraceServiceRecentRequest, TraceServiceRecentResponse>;
 }

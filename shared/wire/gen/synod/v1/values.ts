@@ -14,7 +14,7 @@ export const protobufFileName = "synod/v1/values.proto";
 /** The effect of an entry when it is applied. A learner that does not know the kind stops the log; it never skips an entry. */
 export const EntryKind = {
   ENTRY_KIND_UNSPECIFIED: 0,
-  /** ENTRY_KIND_NO_OP - No effect. Fills a slot that a new leader found free below a slot with votes. The probe proposes it as well. */
+  /** ENTRY_KIND_NO_OP - Has no effect. A new leader uses it to fill an empty slot below a slot with votes. The probe also proposes it. */
   ENTRY_KIND_NO_OP: 1,
   /** ENTRY_KIND_OPEN_SESSION - Opens a session for `client`. The slot in which it is applied is the number of the session. */
   ENTRY_KIND_OPEN_SESSION: 2,
@@ -23,18 +23,24 @@ export const EntryKind = {
   /** ENTRY_KIND_DECREE - The value of a decree, that is, of a log that uses only slot 0. It needs no session. */
   ENTRY_KIND_DECREE: 4,
   /**
-   * ENTRY_KIND_OPEN_MACHINE_SESSION - OPEN_SESSION in the log of a state machine. The first one also begins the present fingerprint of the machine's rows (R16). Readers
-   * of the log get it as OPEN_SESSION.
+   * ENTRY_KIND_OPEN_MACHINE_SESSION - Like OPEN_SESSION, in the log of a state machine. The first such entry also switches the log to the current
+   * fingerprint of the machine's rows (R16). Readers of the log see it as OPEN_SESSION.
    */
   ENTRY_KIND_OPEN_MACHINE_SESSION: 5,
   /**
-   * ENTRY_KIND_OPEN_SESSION_V3 - The same in any log. From the first one on, learners also store a digest after every 4 MiB of entries (R11). Readers of the log
-   * get it as OPEN_SESSION.
+   * ENTRY_KIND_OPEN_SESSION_V3 - Like OPEN_MACHINE_SESSION, but in any log. From the first such entry on, learners also store a digest after every 4
+   * MiB of entries (R11). Readers of the log see it as OPEN_SESSION.
    */
   ENTRY_KIND_OPEN_SESSION_V3: 6,
-  /** ENTRY_KIND_OPEN_ORDERED_SESSION - The same for a session whose commands take effect only in the order of their numbers. Readers of the log get it as OPEN_SESSION. */
+  /**
+   * ENTRY_KIND_OPEN_ORDERED_SESSION - Like OPEN_SESSION_V3, for a session whose commands take effect only in the order of their sequence numbers. Readers
+   * of the log see it as OPEN_SESSION.
+   */
   ENTRY_KIND_OPEN_ORDERED_SESSION: 7,
-  /** ENTRY_KIND_REQUEST - A COMMAND with a request id. It takes effect once for that id, in whichever session it comes. Readers of the log get it as COMMAND. */
+  /**
+   * ENTRY_KIND_REQUEST - A COMMAND with a request id. It takes effect once per id, even if it is retried in another session. Readers of the
+   * log see it as COMMAND.
+   */
   ENTRY_KIND_REQUEST: 8,
 } as const;
 

@@ -12,39 +12,51 @@ export const protobufPackage = "synod.store.v1";
 
 export const protobufFileName = "synod/store/v1/changes.proto";
 
-/** Which keys were changed at which revisions, when and by whom, without their values. Served at the store's port. */
+/**
+ * Lists which keys of a store changed at which revisions, when and by whom, without their values. Served on the store's
+ * port.
+ */
 
 export interface ChangesRequest {
-  /** The revisions from `first` to `last`. Of more than 10,000, the last ones are looked at. */
+  /** The range of revisions, inclusive. If it spans more than 10,000, only the newest 10,000 are searched. */
   first: bigint;
   last: bigint;
-  /** Only keys that contain these bytes. Of a deletion of more than 1,000 keys, only the first such key is named. */
+  /**
+   * Return only keys that contain these bytes. For a deletion of more than 1,000 keys, only the first matching key is
+   * returned.
+   */
   keyPart: Uint8Array;
-  /** So many changes are named, and 1,000 at most. */
+  /** The maximum number of changes to return, capped at 1,000. */
   limit: number;
 }
 
 export interface ChangesResponse {
   /** The newest first. */
   changes: Change[];
-  /** There are more than the limit. */
+  /** True if the limit cut off further changes. */
   more: boolean;
-  /** The changes of the revisions from `compacted` to `revision` are known. */
+  /** The store has the changes of the revisions from `compacted` to `revision`. */
   compacted: bigint;
   revision: bigint;
 }
 
 export interface Change {
   revision: bigint;
-  /** Its first 1,024 bytes. */
+  /** The key, truncated to 1,024 bytes. */
   key: Uint8Array;
-  /** 0: the key was put. 1: it was deleted. More: so many keys from this one on were deleted. */
+  /**
+   * The number of keys deleted. 0: the key was put. 1: it was deleted. More: a range of that many keys, beginning with
+   * this one, was deleted.
+   */
   deleted: number;
-  /** The key is longer. */
+  /** True if `key` was truncated. */
   cut: boolean;
-  /** Milliseconds since 1970, by the clock of the learner that took the request. It is 0 if the change was imported, or is older than 0.4. */
+  /**
+   * Milliseconds since 1970, by the clock of the learner that received the request. 0 if the change was imported, or
+   * written by a release before 0.4.
+   */
   unixMs: bigint;
-  /** It is empty while login is off, and for the end of a lease. */
+  /** The user who made the change. Empty while authentication is off, and when a lease ends. */
   user: string;
 }
 
@@ -451,7 +463,7 @@ export const Change: MessageFns<Change> = {
 
 export type ChangesServiceService = typeof ChangesServiceService;
 export const ChangesServiceService = {
-  /** The answer says nothing of keys that the caller may not read. It is as current as a serializable read. */
+  /** Keys that the caller may not read are omitted. Like a serializable read, the result may be stale. */
   changes: {
     path: "/synod.store.v1.ChangesService/Changes" as const,
     requestStream: false as const,
@@ -464,7 +476,7 @@ export const ChangesServiceService = {
 } as const;
 
 export interface ChangesServiceServer extends UntypedServiceImplementation {
-  /** The answer says nothing of keys that the caller may not read. It is as current as a serializable read. */
+  /** Keys that the caller may not read are omitted. Like a serializable read, the result may be stale. */
   changes: handleUnaryCall<ChangesRequest, ChangesResponse>;
 }
 

@@ -14,10 +14,13 @@ export const protobufPackage = "synod.store.v1";
 
 export const protobufFileName = "synod/store/v1/install.proto";
 
-/** Puts a whole state in the place of that of a store. Served at the store's port, to root and to operators. */
+/**
+ * Replaces the entire state of a store. The new state is uploaded in parts, and becomes visible at once. Served on the
+ * store's port, to root and to operators.
+ */
 
 export interface InstallRequest {
-  /** From the answer to `begin`. */
+  /** The install's id, from the response to `begin`. */
   id: bigint;
   step:
     | { $case: "begin"; value: InstallBegin }
@@ -27,32 +30,35 @@ export interface InstallRequest {
     | undefined;
 }
 
-/** Takes the place of any install that is under way. */
+/** Starts an install, and abandons any that is in progress. */
 export interface InstallBegin {
-  /** Whether the store may have keys, now and when the state is published. */
+  /** If false, the store must have no keys, both now and at `publish`. */
   replace: boolean;
 }
 
-/** Clients see nothing of it yet. */
+/** Stages a part of the new state. Clients see none of it until `publish`. */
 export interface InstallPart {
-  /** From 0. */
+  /** The number of this part, counted from 0. */
   index: number;
-  /** Leases, roles, users and keys; a lease before its keys. A role or user that comes again gets these permissions or roles as well. */
+  /**
+   * Leases, roles, users and keys. A lease must precede its keys. If a role or user is repeated, its permissions or
+   * roles are added to the earlier ones.
+   */
   records: SnapshotRecord[];
   /**
-   * For a source that goes on changing. After the records, each of these puts or deletes a key, staged or not. The
-   * lease of such a key may come later, up to `publish`.
+   * Later changes, for a source that is still being written to. They are applied after `records`; each puts or deletes
+   * a key, whether or not it is already staged. The lease of such a key may be sent later, up to `publish`.
    */
   changes: Event[];
 }
 
 export interface InstallPublish {
-  /** How many were sent. */
+  /** The number of parts that were sent. */
   parts: number;
   origin:
     | SnapshotOrigin
     | undefined;
-  /** Unless it is empty, root gets this password, and the role root. The log holds its hash. */
+  /** If not empty, the user root gets this password and the role root. Only its hash is written to the log. */
   rootPassword: string;
 }
 
@@ -60,13 +66,16 @@ export interface InstallDiscard {
 }
 
 export interface InstallResponse {
-  /** After `begin`. 0: the rows of an earlier state are still being removed, so ask again. */
+  /**
+   * The install's id, in the response to `begin`. 0 means that the rows of an earlier state are still being removed;
+   * retry later.
+   */
   id: bigint;
-  /** The rest is set after `publish`. The first revision that can be read. */
+  /** The first revision that can be read. This and the following fields are set only in the response to `publish`. */
   revision: bigint;
-  /** Whether users must log in. */
+  /** Whether authentication is on. */
   auth: boolean;
-  /** The first 1,000 users that should have a password, and have none. */
+  /** The first 1,000 users that need a password but have none. */
   withoutPassword: string[];
 }
 
@@ -684,7 +693,7 @@ export const InstallResponse: MessageFns<InstallResponse> = {
 
 export type InstallServiceService = typeof InstallServiceService;
 export const InstallServiceService = {
-  /** One step: `begin`, any number of `part`, then `publish` or `discard`. Each may be sent again. */
+  /** Performs one step: `begin`, then any number of `part`, then `publish` or `discard`. Each step is safe to retry. */
   install: {
     path: "/synod.store.v1.InstallService/Install" as const,
     requestStream: false as const,
@@ -697,7 +706,7 @@ export const InstallServiceService = {
 } as const;
 
 export interface InstallServiceServer extends UntypedServiceImplementation {
-  /** One step: `begin`, any number of `part`, then `publish` or `discard`. Each may be sent again. */
+  /** Performs one step: `begin`, then any number of `part`, then `publish` or `discard`. Each step is safe to retry. */
   install: handleUnaryCall<InstallRequest, InstallResponse>;
 }
 

@@ -13,16 +13,19 @@ export const protobufPackage = "synod.store.v1";
 
 export const protobufFileName = "synod/store/v1/snapshot.proto";
 
-/** What a snapshot of a store consists of. The file around it: shared/kv/snapshot.ts. */
+/** The records in a snapshot of a store. shared/kv/snapshot.ts defines the file format around them. */
 
-/** The origin comes first, then leases, roles and users, and then the keys in their order. All are of one revision. */
+/**
+ * A snapshot has the origin first, then leases, roles and users, and then the keys in sorted order. All are from the
+ * same revision.
+ */
 export interface SnapshotRecord {
   record:
     | { $case: "origin"; value: SnapshotOrigin }
     | { $case: "lease"; value: SnapshotLease }
     | { $case: "role"; value: Role }
     | //
-    /** With the hash of its password, if root or an operator took the snapshot. */
+    /** Includes the password hash only if root or an operator took the snapshot. */
     { $case: "user"; value: User }
     | { $case: "key"; value: KeyValue }
     | undefined;
@@ -30,15 +33,15 @@ export interface SnapshotRecord {
 
 export interface SnapshotOrigin {
   revision: bigint;
-  /** Whether users needed to log in. */
+  /** Whether authentication was on. */
   auth: boolean;
 }
 
 export interface SnapshotLease {
   id: bigint;
-  /** Seconds that it lives after a renewal. */
+  /** The lease's lifetime after each renewal, in seconds. */
   grantedTtl: bigint;
-  /** Seconds that were left. */
+  /** The seconds that remained when the snapshot was taken. */
   ttl: bigint;
 }
 

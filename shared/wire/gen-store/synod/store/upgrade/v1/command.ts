@@ -38,42 +38,51 @@ export const protobufFileName = "synod/store/upgrade/v1/command.proto";
 
 /** The commands of a store up to version 9, which the releases up to 0.3.0 wrote. Only shared/kv/upgrade reads them. */
 
-/** What one learner gathered. Each request succeeds or fails by itself. */
+/** A batch of client requests that one learner proposed. Each request succeeds or fails independently. */
 export interface Command {
-  /** A learner that does not know this version stops the log. */
+  /** The version of the command format. A learner that does not know it stops applying the log. */
   version: number;
-  /** Moves the clock of leases by `elapsed_ms`, if it still shows `clock`. */
+  /** Advances the store's lease clock by `elapsed_ms`, but only if it still equals `clock` (compare-and-set). */
   clock: bigint;
   elapsedMs: bigint;
-  /** The greatest round of a ballot that the learner has seen in this log. */
+  /** The highest ballot round that the proposing learner had seen in this log. */
   round: bigint;
   requests: Request[];
-  /** Counts from version 3 on. Without one, no request is deferred. */
+  /** Used from version 3 on. Without a budget, no request is deferred. */
   budget:
     | Budget
     | undefined;
-  /** A deletion of more keys leaves a mark (shared/kv/marks.ts). Counts from version 9 on. Default 1,000. */
+  /**
+   * A deletion of more keys than this is recorded as one range mark, and carried out later. Used from version 9 on.
+   * Default: 1,000.
+   */
   markAbove?: number | undefined;
 }
 
 /**
- * Limits the work of a command, in the units of shared/kv/work.ts. A request that needs more changes nothing, and fails with
- * `too many requests`.
+ * Limits the work that one command may cause. A request that exceeds the limit changes nothing, and fails with `too
+ * many requests`.
  */
 export interface Budget {
-  /** What the requests of each caller may do together, beyond what each brings along. */
+  /** Extra units of work that the requests of one caller share, in addition to each request's own allowance. */
   spare: number;
-  /** For each request, a number that stands for its caller in this command; 0 if it is missing. */
+  /** For each request, a number that identifies its caller within this command; 0 if it is missing. */
   callers: number[];
-  /** The requests were deferred before. They bring nothing along, and the first is carried out whatever it needs. */
+  /**
+   * True if the requests were deferred earlier. They have no allowance of their own, and the first one runs whatever it
+   * costs.
+   */
   costly: boolean;
 }
 
 export interface Request {
-  /** Who asks, and the revision of the rights by which that was found out; empty while the store has no users. */
+  /**
+   * The caller, and the revision of users and roles at which the learner identified it. Empty while the store has no
+   * users.
+   */
   user: string;
   authRevision: bigint;
-  /** Stands for the token with which the user asked: the request is refused if that has ended. Counts from version 3 on. */
+  /** Identifies the caller's token. The request is refused if that login has ended. Used from version 3 on. */
   login?: Uint8Array | undefined;
   request:
     | { $case: "put"; value: PutRequest }
@@ -97,20 +106,23 @@ export interface Request {
     | { $case: "roleGrantPermission"; value: AuthRoleGrantPermissionRequest }
     | { $case: "roleRevokePermission"; value: AuthRoleRevokePermissionRequest }
     | //
-    /** A learner says where clients reach it. */
+    /** A learner publishes its client URLs. */
     { $case: "publish"; value: Member }
     | { $case: "memberRemove"; value: MemberRemoveRequest }
     | //
-    /** A learner found the store to be full; the id is its own. */
+    /** Raises the NOSPACE alarm. The value is the member id of the learner that found the store full. */
     { $case: "noSpace"; value: bigint }
     | //
-    /** The first revision of a store that comes after a deleted one. Without effect once the store has reached it. */
+    /**
+     * Sets the first revision of a store that replaces a deleted one. It has no effect once the store has reached that
+     * revision.
+     */
     { $case: "begin"; value: bigint }
     | //
-    /** These need version 4. The id of a new member is drawn by the learner that was asked. */
+    /** The four member requests need version 4. The learner that received the request generates the new member's id. */
     { $case: "memberAdd"; value: Member }
     | //
-    /** A learner takes over a member that was added: it gives it its name and its client URLs. */
+    /** A learner claims a member that was added, and sets that member's name and client URLs. */
     { $case: "memberStart"; value: Member }
     | { $case: "memberUpdate"; value: MemberUpdateRequest }
     | { $case: "memberPromote"; value: MemberPromoteRequest }
@@ -118,22 +130,28 @@ export interface Request {
     /** Needs version 9. */
     { $case: "install"; value: Install }
     | //
-    /** The member that clients are to take for the leader. Needs version 9. */
+    /** The id of the member to report to etcd clients as the leader. Needs version 9. */
     { $case: "moveLeader"; value: bigint }
     | //
-    /** Renews leases: eight bytes for each id, the highest first. Refused while users must log in. Needs version 9. */
+    /** Renews leases: their ids, as eight big-endian bytes each. Refused while authentication is on. Needs version 9. */
     { $case: "renew"; value: Uint8Array }
     | undefined;
 }
 
-/** Removes what the last compaction made superfluous, up to so many events. While marks are not settled, it settles some keys instead. */
+/**
+ * Removes up to `events` events that the last compaction made obsolete. While range marks of large deletions remain, it
+ * deletes some of their keys instead.
+ */
 export interface Sweep {
   events: number;
 }
 
-/** A step of an install. The learner that was asked has checked who asks. */
+/**
+ * One step of replacing the store's state (see install.proto). The learner that received it has already authorized the
+ * caller.
+ */
 export interface Install {
-  /** Without one, the store keeps its state, and only goes on at a higher revision: for a cluster that is restored. */
+  /** If absent, the store keeps its state and only jumps to a higher revision. This is used in a restored cluster. */
   request:
     | InstallRequest
     | undefined;
@@ -143,7 +161,7 @@ export interface Install {
 }
 
 export interface EnableAuth {
-  /** Signs the tokens of users; drawn by the learner that was asked. */
+  /** The key that signs users' tokens, generated by the learner that received the request. */
   tokenKey: Uint8Array;
 }
 
