@@ -100,6 +100,34 @@ test.each(pages)('%s: every link leads to a file and a heading', (path) => {
   expect(local.flatMap(({ target }) => brokenLinkOf(ROOT, path, target))).toEqual([]);
 });
 
+describe('tables', () => {
+  const cellCount = (row) => row.split(/(?<!\\)\|/).length;
+  /** The rows that would not be rendered as part of a table, or that have more or fewer cells than its head. */
+  const brokenRows = (text) =>
+    (text.replace(/^ *```[^]*?^ *```/gm, '').match(/(^ *\|.*\n)+/gm) ?? []).flatMap((table) => {
+      const rows = table.trimEnd().split('\n');
+      if (!/^[ |:-]+$/.test(rows[1] ?? '')) return rows;
+      return rows.filter((row) => cellCount(row) !== cellCount(rows[0]));
+    });
+
+  test('have a head, and its number of cells in every row', () => {
+    expect([...pages, 'CHANGELOG.md'].flatMap((path) => brokenRows(textOf(ROOT, path)))).toEqual([]);
+  });
+
+  test('negative control: a further cell, a missing one and a row after a blank line are found', () => {
+    const text = '| a | b |\n| - | - |\n| 1 | 2 | 3 |\n| 4 |\n| 5 \\| 6 | 7 |\n\n| 8 | 9 |\n';
+    expect(brokenRows(text)).toEqual(['| 1 | 2 | 3 |', '| 4 |', '| 8 | 9 |']);
+  });
+});
+
+test('pages for users and operators cite no rule by its number', () => {
+  const forUsers = filesOf(ROOT, ['docs', 'deploy'], (path) =>
+    /^(docs\/(?!internals|learn).*\.md|deploy\/monitoring\/.*\.(json|yaml))$/.test(path),
+  );
+  expect(forUsers).toContain('docs/reference/package.md');
+  expect(['README.md', ...forUsers].filter((path) => /\bR\d{1,2}\b/.test(textOf(ROOT, path)))).toEqual([]);
+});
+
 test('no page, script or message suggests a command with which npm could fetch a package by its name', () => {
   // Synod is in no registry. Where it is not installed, npx would run a stranger's package with the operator's keys.
   const fetching =

@@ -10,7 +10,7 @@ const STATE: Row = {
     ...basics('acceptor'),
     stat({
       title: 'Takes part',
-      help: 'Whether it is a member with the right disk, and may promise and vote (R5). If not, its log output says why.',
+      help: 'Whether it is a member with the right disk, and may promise and vote. If not, its log output says why.',
       queries: [[`synod_acceptor_speaks{${MEMBER}}`, '{{id}}']],
       steps: BAD_BELOW_ONE,
       words: YES_OR_NO,
@@ -80,7 +80,7 @@ const JOURNAL: Row = {
   panels: [
     heatmap({
       title: 'Syncs',
-      help: 'The time to make a record durable. Nothing leaves an acceptor before that (R3), so it is part of every proposal.',
+      help: 'The time to make a record durable. Nothing leaves an acceptor before that, so it is part of every proposal.',
       queries: buckets('synod_acceptor_fsync_seconds', MEMBER),
     }),
     lines({

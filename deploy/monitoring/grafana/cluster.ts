@@ -133,7 +133,7 @@ const HEALTH: Row = {
     }),
     stat({
       title: 'Learners agree',
-      help: 'Differences between the digests of learners at the same slot (R11). Act at once if this is not 0.',
+      help: 'Differences between the digests of learners at the same slot. Act at once if this is not 0.',
       queries: [[`sum(synod_learner_digest_mismatches{${CLUSTER}})`, 'mismatches']],
       steps: BAD_ABOVE_ZERO,
     }),

@@ -10,7 +10,7 @@ const STATE: Row = {
     ...basics('learner'),
     stat({
       title: 'Stopped logs',
-      help: 'Logs that are stopped here, while all others continue (R9, R11). synodctl status shows the causes and remedies.',
+      help: 'Logs that are stopped here, while all others continue. synodctl status shows the causes and remedies.',
       queries: [[`synod_learner_stopped_logs{${MEMBER}}`, '{{id}}']],
       steps: BAD_ABOVE_ZERO,
     }),

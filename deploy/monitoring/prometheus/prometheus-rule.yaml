@@ -175,7 +175,7 @@ spec:
             condition: disk-in-doubt
           annotations:
             summary: Acceptor {{ $labels.id }} of cluster {{ $labels.synod_cluster }} refuses to take part
-            description: For a minute, acceptor {{ $labels.id }} of cluster {{ $labels.synod_cluster }} has neither promised nor voted, because it is not sure that its disk is complete (R5). Its log output and its readiness check say why.
+            description: For a minute, acceptor {{ $labels.id }} of cluster {{ $labels.synod_cluster }} has neither promised nor voted, because it is not sure that its disk is complete. Its log output and its readiness check say why.
             runbook_url: '{{ or $externalLabels.synod_runbooks "docs/run/alerts.md" }}#synodacceptornotvoting'
         - alert: SynodAcceptorNotVoting
           expr: max by (namespace, synod_cluster, id) (synod_acceptor_spare) > 0
@@ -419,7 +419,7 @@ spec:
             condition: vote-conflict
           annotations:
             summary: Acceptor {{ $labels.id }} of cluster {{ $labels.synod_cluster }} received two values at one classic ballot
-            description: Acceptor {{ $labels.id }} of cluster {{ $labels.synod_cluster }} refused Accepts ({{ $value | printf "%.0f" }} in the last 10 minutes) because it had voted for another value at the same ballot. A correct proposer never sends two (R2).
+            description: Acceptor {{ $labels.id }} of cluster {{ $labels.synod_cluster }} refused Accepts ({{ $value | printf "%.0f" }} in the last 10 minutes) because it had voted for another value at the same ballot. A correct proposer never sends two.
             runbook_url: '{{ or $externalLabels.synod_runbooks "docs/run/alerts.md" }}#synodlogstopped'
         - alert: SynodDigestMismatch
           expr: max by (namespace, synod_cluster, id) (synod_learner_digest_mismatches) > 0
@@ -427,7 +427,7 @@ spec:
             severity: critical
           annotations:
             summary: The state of learner {{ $labels.id }} of cluster {{ $labels.synod_cluster }} differs from another learner's
-            description: Learner {{ $labels.id }} of cluster {{ $labels.synod_cluster }} found digests that differ from another learner's at the same slot ({{ $value | humanize }} since its start; R11).
+            description: Learner {{ $labels.id }} of cluster {{ $labels.synod_cluster }} found digests that differ from another learner's at the same slot ({{ $value | humanize }} since its start).
             runbook_url: '{{ or $externalLabels.synod_runbooks "docs/run/alerts.md" }}#synoddigestmismatch'
         - alert: SynodCertificateExpires
           expr: |-

@@ -197,7 +197,7 @@ groups:
           summary: Acceptor {{ $labels.id }} of cluster {{ $labels.synod_cluster }} refuses to take part
           description: >-
             For a minute, acceptor {{ $labels.id }} of cluster {{ $labels.synod_cluster }} has neither promised nor voted, because it is not sure
-            that its disk is complete (R5). Its log output and its readiness check say why.
+            that its disk is complete. Its log output and its readiness check say why.
           runbook_url: '{{ or $externalLabels.synod_runbooks "docs/run/alerts.md" }}#synodacceptornotvoting'
 
       # Longer than replace.after of the manifests: a standby that is taken in by then needs nobody.
@@ -532,7 +532,7 @@ groups:
           summary: Acceptor {{ $labels.id }} of cluster {{ $labels.synod_cluster }} received two values at one classic ballot
           description: >-
             Acceptor {{ $labels.id }} of cluster {{ $labels.synod_cluster }} refused Accepts ({{ $value | printf "%.0f" }} in the last 10 minutes)
-            because it had voted for another value at the same ballot. A correct proposer never sends two (R2).
+            because it had voted for another value at the same ballot. A correct proposer never sends two.
           runbook_url: '{{ or $externalLabels.synod_runbooks "docs/run/alerts.md" }}#synodlogstopped'
 
       - alert: SynodDigestMismatch
@@ -544,7 +544,7 @@ groups:
           summary: The state of learner {{ $labels.id }} of cluster {{ $labels.synod_cluster }} differs from another learner's
           description: >-
             Learner {{ $labels.id }} of cluster {{ $labels.synod_cluster }} found digests that differ from another learner's at the same slot
-            ({{ $value | humanize }} since its start; R11).
+            ({{ $value | humanize }} since its start).
           runbook_url: '{{ or $externalLabels.synod_runbooks "docs/run/alerts.md" }}#synoddigestmismatch'
 
       # Without TLS, the metric is 0. Once a certificate has expired, Prometheus can no longer connect to its member; so these alerts look at

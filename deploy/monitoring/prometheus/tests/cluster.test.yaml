@@ -277,7 +277,7 @@ tests:
               synod_cluster: hurt
               id: '2'
             exp_annotations:
-              description: 'Acceptor 2 of cluster hurt refused Accepts (1 in the last 10 minutes) because it had voted for another value at the same ballot. A correct proposer never sends two (R2).'
+              description: 'Acceptor 2 of cluster hurt refused Accepts (1 in the last 10 minutes) because it had voted for another value at the same ballot. A correct proposer never sends two.'
               runbook_url: 'docs/run/alerts.md#synodlogstopped'
               summary: 'Acceptor 2 of cluster hurt received two values at one classic ballot'
   # SynodProposalsFailing, no-learner: no proposer reaches a learner; one that reaches one is enough.

@@ -114,7 +114,7 @@ tests:
               synod_cluster: hurt
               id: '2'
             exp_annotations:
-              description: "Learner 2 of cluster hurt found digests that differ from another learner's at the same slot (1 since its start; R11)."
+              description: "Learner 2 of cluster hurt found digests that differ from another learner's at the same slot (1 since its start)."
               runbook_url: 'docs/run/alerts.md#synoddigestmismatch'
               summary: "The state of learner 2 of cluster hurt differs from another learner's"
   # SynodStoreFull, nearly-full: nine tenths of the quota, or seven; a learner that serves no store has none.

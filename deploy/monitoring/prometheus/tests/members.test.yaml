@@ -82,7 +82,7 @@ tests:
               synod_cluster: hurt
               id: '3'
             exp_annotations:
-              description: 'For a minute, acceptor 3 of cluster hurt has neither promised nor voted, because it is not sure that its disk is complete (R5). Its log output and its readiness check say why.'
+              description: 'For a minute, acceptor 3 of cluster hurt has neither promised nor voted, because it is not sure that its disk is complete. Its log output and its readiness check say why.'
               runbook_url: 'docs/run/alerts.md#synodacceptornotvoting'
               summary: 'Acceptor 3 of cluster hurt refuses to take part'
   # SynodAcceptorNotVoting, standby: a standby that nobody takes in; one that is a member after five minutes passes. No other alert speaks of either.
