@@ -4,7 +4,7 @@ import type { Reason } from './reasons.ts';
 
 export type { Code } from './codes.ts';
 
-/** What a caller can conclude about its request (R15). `none`: it had no effect and never will. `unknown`: it may have had one. */
+/** What a caller can conclude about its request. `none`: it had no effect and never will. `unknown`: it may have had one. */
 export type Outcome = 'none' | 'unknown';
 
 /** The last sentence in the error of a read that found no quorum. */
@@ -13,7 +13,7 @@ export const LOCAL_READ_ADVICE =
 
 /**
  * Refusals that mean the proposal's session is over: it expired, or another process uses the same client id. If the outcome is none, the
- * proposal can be sent in another session, under a new client id (R12).
+ * proposal can be sent in another session, under a new client id.
  */
 export const SESSION_OVER: ReadonlySet<Code> = new Set<Code>(['FAILED_PRECONDITION', 'ALREADY_EXISTS']);
 

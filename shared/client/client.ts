@@ -391,7 +391,7 @@ export class SynodClient {
 
   /**
    * Queries a state machine. Unless `linearizable` is false, the answer reflects every command that completed before
-   * this call (R13).
+   * this call.
    *
    * @example
    * ```js
@@ -477,7 +477,7 @@ export class SynodClient {
   }
 
   /**
-   * Returns the end of a log: every proposal that completed before this call has a slot below `end` (R13).
+   * Returns the end of a log: every proposal that completed before this call has a slot below `end`.
    *
    * @example
    * ```js

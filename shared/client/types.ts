@@ -45,7 +45,7 @@ export interface ClientOptions {
   readonly failFast?: boolean;
   /** Connect over TLS, with these PEM files: `{}` is enough where clients need no certificate. Default: no TLS. */
   readonly tls?: TlsFiles | undefined;
-  /** Number of proposals that may wait for room in their session; more are refused (R14). Default 10,000. */
+  /** Number of proposals that may wait for room in their session; more are refused. Default 10,000. */
   readonly waitingMax?: number;
 }
 
@@ -233,7 +233,7 @@ export interface ReadOptions extends CallOptions {
   readonly to?: number;
   /** Limit for the number of entries. Default: as many as a learner returns at once. */
   readonly limit?: number;
-  /** The result includes every proposal that was answered before this call (R13). Default true. */
+  /** The result includes every proposal that was answered before this call. Default true. */
   readonly linearizable?: boolean;
   /** Include no-ops, duplicates and session openings. Default false: each proposal once. */
   readonly all?: boolean;
@@ -254,7 +254,7 @@ export interface Page {
 /** The options of `ask`. */
 export interface AskOptions extends CallOptions {
   /**
-   * The answer reflects every command that completed before this call (R13). Default true. The first query after a
+   * The answer reflects every command that completed before this call. Default true. The first query after a
    * learner's start is always linearizable, so it needs a quorum.
    */
   readonly linearizable?: boolean;

@@ -15,7 +15,7 @@ export interface TraceMember {
   readonly id: number;
 }
 
-/** Identifies one proposal (R12). Session and sequence of a decree are 0. */
+/** Identifies one proposal. Session and sequence of a decree are 0. */
 export interface ProposalId {
   /** The client id, 32 hex digits. */
   readonly client: string;
