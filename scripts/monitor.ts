@@ -9,7 +9,7 @@ import { DEFAULT_TIMING } from '../shared/base/timing.ts';
 import type { TlsFiles } from '../shared/client/index.ts';
 import { integer, text, yesNo } from '../shared/process/config/values.ts';
 import { EXIT } from '../shared/process/lifecycle.ts';
-import { makeFolder, replaceFile } from '../shared/process/files.ts';
+import { makeDirectory, replaceFile } from '../shared/process/files.ts';
 import { prometheusConfig } from '../deploy/monitoring/prometheus/config.ts';
 import { filesFor } from '../services/local/certificates.ts';
 import { stopRequest } from '../services/local/signals.ts';
@@ -113,7 +113,7 @@ export async function startMonitor(options: MonitorOptions, root: string): Promi
       prometheusConfig({ cluster, targets: targets.all, ruleFiles: join(root, RULES), intervalSeconds, tls }),
     );
   };
-  makeFolder(folder);
+  makeDirectory(folder);
   write();
   const prometheus = await startPrometheus({ program, configFile, data: join(folder, 'tsdb'), port });
   const look = async (): Promise<void> => {

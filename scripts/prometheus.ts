@@ -3,7 +3,7 @@ import { spawn } from 'node:child_process';
 import { accessSync, constants } from 'node:fs';
 import { delimiter, join } from 'node:path';
 import { SynodError, messageOf } from '../shared/base/errors.ts';
-import { makeFolder } from '../shared/process/files.ts';
+import { makeDirectory } from '../shared/process/files.ts';
 
 /** How to get what is not installed, for people. */
 export const HOW_TO_GET =
@@ -58,7 +58,7 @@ const WORDS_MAX = 2_000;
 export async function startPrometheus(options: PrometheusOptions): Promise<RunningPrometheus> {
   const { program, configFile, data, port, readyMsMax = 30_000 } = options;
   const address = `127.0.0.1:${port}`;
-  makeFolder(data);
+  makeDirectory(data);
   const child = spawn(
     program,
     [

@@ -8,7 +8,7 @@ import { closeSync, openSync, readFileSync, rmSync, writeFileSync } from 'node:f
 import { constants, setPriority } from 'node:os';
 import { dirname, join } from 'node:path';
 import { parseArgs } from 'node:util';
-import { makeFolder } from '../shared/process/files.ts';
+import { makeDirectory } from '../shared/process/files.ts';
 import { ROOT } from './prepare.mjs';
 
 const HELP = `usage: npm run proof -- [--out FILE] [--rehearse]
@@ -148,7 +148,7 @@ let isEnding = false;
 async function main({ out, rehearse }) {
   const before = sources();
   const work = join(ROOT, 'results', `proof-${new Date().toISOString().replaceAll(/[:.]/g, '-')}`);
-  makeFolder(work, 0o777);
+  makeDirectory(work, 0o777);
   say(`Commit ${before.commit ?? 'unknown: this is no checkout'}`);
   if (before.changed.length > 0) say(`The tree is dirty: ${before.changed.length} files are not as in this commit.`);
   say(rehearse ? 'A rehearsal, which proves nothing.' : 'This takes 60 to 90 minutes on two cores.');
@@ -176,7 +176,7 @@ async function main({ out, rehearse }) {
   if (failed === 0) rmSync(work, { recursive: true, force: true });
   if (out !== undefined) {
     const { commit, changed } = before;
-    makeFolder(dirname(out), 0o777);
+    makeDirectory(dirname(out), 0o777);
     writeFileSync(
       out,
       `${JSON.stringify({ commit, dirty: changed, changedMeanwhile: !isSame, rehearse, passed, failed, parts })}\n`,

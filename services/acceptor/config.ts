@@ -4,7 +4,13 @@ import { LIMITS } from '../../shared/base/limits.ts';
 import { JOURNAL_DEFAULTS } from '../../shared/journal/index.ts';
 import { ACCEPTOR_DEFAULTS } from '../../shared/paxos/acceptor/acceptor.ts';
 import { ACCEPTORS_MIN } from '../../shared/paxos/quorum/quorum.ts';
-import { addressBook, commonSettings, dataFolder, discoverySettings, quorumFault } from '../../shared/host/settings.ts';
+import {
+  addressBook,
+  commonSettings,
+  dataDirectorySetting,
+  discoverySettings,
+  quorumFault,
+} from '../../shared/host/settings.ts';
 import { duration, integer, optional, size } from '../../shared/process/config/values.ts';
 import { heapLimit } from '../../shared/process/heap.ts';
 
@@ -20,7 +26,7 @@ export const acceptorSettings = z
     proposers: optional(addressBook.proposers),
     learners: optional(addressBook.learners),
     ...discoverySettings,
-    data: dataFolder,
+    data: dataDirectorySetting,
     // The minimum ensures that the largest message between roles fits into half a segment.
     'journal.segment.bytes': size({
       describe: 'the size of a journal segment, which is preallocated',

@@ -2,7 +2,7 @@
 import * as z from 'zod';
 import { KEEP_MS_MAX } from '../../shared/machine/stores.ts';
 import { GROUP_FORM, GROUP_NAME } from '../../shared/membership/groups.ts';
-import { addressBook, commonSettings, dataFolder, discoverySettings, quorumFault } from '../../shared/host/settings.ts';
+import { addressBook, commonSettings, dataDirectorySetting, discoverySettings, quorumFault } from '../../shared/host/settings.ts';
 import {
   choice,
   duration,
@@ -68,7 +68,7 @@ export const learnerSettings = z
     ...commonSettings,
     ...addressBook,
     ...discoverySettings,
-    data: dataFolder,
+    data: dataDirectorySetting,
     group: optionalOrEmpty(
       text({
         describe:

@@ -17,7 +17,7 @@ import { readConfigurations } from '../../shared/journal/state-files.ts';
 import { readDiskIdentity } from '../../shared/journal/disk-identity.ts';
 import { idsOf } from '../../shared/membership/configuration.ts';
 import type { Configuration } from '../../shared/membership/configuration.ts';
-import { readFolder } from '../../shared/process/disk.ts';
+import { readDirectoryDisk } from '../../shared/process/disk.ts';
 import { tryReadRecord } from './data-directory.ts';
 import { DEFAULT_PORT_BASE, memberOf } from './layout.ts';
 import type { Member } from './layout.ts';
@@ -81,7 +81,7 @@ async function readStoredConfiguration(
   directory: string,
   cluster: string | undefined,
 ): Promise<{ readonly newest: Configuration; readonly disk: string } | undefined> {
-  const disk = readFolder(directory);
+  const disk = readDirectoryDisk(directory);
   const newest = (await readConfigurations(disk)).history.at(-1);
   if (newest === undefined || cluster === undefined) return undefined;
   const identity = await readDiskIdentity(disk);

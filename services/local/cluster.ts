@@ -4,7 +4,7 @@ import { SynodError } from '../../shared/base/errors.ts';
 import type { TlsFiles } from '../../shared/client/index.ts';
 import { LOOKED_AT } from '../../shared/client/local-ports.ts';
 import { flagOf } from '../../shared/process/config/load.ts';
-import { inodeOf, makeFolder } from '../../shared/process/files.ts';
+import { inodeOf, makeDirectory } from '../../shared/process/files.ts';
 import { AcceptorFollower, findAcceptors, checkPortBase, isRemoved, NONE_ON_DISK } from './acceptors.ts';
 import { NO_TLS, certify, filesFor, tlsVariables } from './certificates.ts';
 import { claimDirectory, isGone, refuseRunning } from './data-directory.ts';
@@ -322,7 +322,7 @@ class Supervisor implements Cluster {
     if (tls) await certify(data, this.id, [member], this.#say);
     if (this.#launcher.isStopping) throw new SynodError('CANCELLED', 'the cluster is stopping');
     // Create the data directory first: the supervisor treats an added acceptor without one as removed, and stops it.
-    if (member.data !== undefined) makeFolder(member.data);
+    if (member.data !== undefined) makeDirectory(member.data);
     const added = this.#processOf(member);
     this.#launcher.add(added);
     added.start();

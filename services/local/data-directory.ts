@@ -18,9 +18,9 @@ import { SynodError, messageOf } from '../../shared/base/errors.ts';
 import { START_WITH } from '../../shared/client/local-ports.ts';
 import { isSystemFile } from '../../shared/base/system-files.ts';
 import { newId } from '../../shared/process/clock.ts';
-import { inodeOf, isThere, makeFolder, removeFile, replaceFile } from '../../shared/process/files.ts';
+import { inodeOf, isThere, makeDirectory, removeFile, replaceFile } from '../../shared/process/files.ts';
 import { diskErrorText } from '../../shared/process/disk-error.ts';
-import { HeldError, lockFolder, requireUnlocked } from '../../shared/process/folder-lock.ts';
+import { HeldError, lockDirectory, requireUnlocked } from '../../shared/process/folder-lock.ts';
 import { isSecret } from '../../shared/rpc/membership-secret.ts';
 import { quorumSystem } from '../../shared/paxos/quorum/setting.ts';
 import { RECORD_FILE } from '../../shared/ops/directory/record.ts';
@@ -84,11 +84,11 @@ async function claimOnce(directory: string, shape: Shape, portBase: number): Pro
 }
 
 async function lockAndPrepare(directory: string, planned: LocalRecord, portBase: number): Promise<ClaimedDirectory> {
-  makeFolder(directory);
+  makeDirectory(directory);
   // Check this before locking, because its error is more helpful than the lock's: it names the pid of the running
   // supervisor.
   await refuseRunning(directory);
-  const lock = await lockFolder(directory);
+  const lock = await lockDirectory(directory);
   try {
     // Read the record again under the lock: another start may have created the cluster meanwhile.
     const record = readLocalRecord(directory) ?? planned;

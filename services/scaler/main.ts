@@ -2,7 +2,7 @@
 import { securedBy } from '../../shared/client/tls.ts';
 import { sleep } from '../../shared/base/retry.ts';
 import { realClock } from '../../shared/process/clock.ts';
-import { apiOf } from '../../shared/process/kubernetes.ts';
+import { createApi } from '../../shared/process/kubernetes.ts';
 import { Lifecycle } from '../../shared/process/lifecycle.ts';
 import { configure, runMain } from '../../shared/host/main.ts';
 import { createLogger } from '../../shared/process/telemetry/logger.ts';
@@ -27,7 +27,7 @@ runMain(async () => {
   const log = createLogger({ role: 'scaler', id: 1, level: config['log.level'] });
   new Lifecycle({ log, graceMs: 0 }).install();
   log.info({ settings: shown }, 'starting');
-  const [api, afterMs] = [apiOf(process.env), config['replace.after']];
+  const [api, afterMs] = [createApi(process.env), config['replace.after']];
   const { 'tls.ca': ca, 'tls.cert': cert, 'tls.key': key, 'tls.id': idForm } = config;
   const identities = new Identities(config.cluster, idForm);
   const tls = { files: { ca, cert, key }, identities };

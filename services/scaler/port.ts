@@ -11,7 +11,7 @@ import { Certificates } from '../../shared/rpc/tls/certificates.ts';
 import type { CertificateFiles } from '../../shared/rpc/tls/certificates.ts';
 import { warnOfExpiry } from '../../shared/rpc/tls/chain.ts';
 import type { Identities } from '../../shared/rpc/tls/identity.ts';
-import { knownAt } from '../../shared/rpc/tls/membership.ts';
+import { identifyBySpiffeId } from '../../shared/rpc/tls/membership.ts';
 import type { Log } from '../../shared/base/log.ts';
 import type { Scaler } from './scaler.ts';
 
@@ -52,7 +52,7 @@ export function serverOf(scaler: Served, { files, identities }: ScalerTls, log: 
   });
   /** Returns why this caller may not ask on behalf of acceptor `id`, or undefined if it may. */
   const whyNot = (socket: TLSSocket, id: number): string | undefined => {
-    const known = knownAt(socket, identities);
+    const known = identifyBySpiffeId(socket, identities);
     if ('unknown' in known) return known.unknown;
     const { role, name, id: own = id } = known.caller;
     if (role === 'acceptor' && !certificates.admits(socket)) return `its certificate is of ${name}, and revoked`;

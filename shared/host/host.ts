@@ -43,9 +43,9 @@ import { EventLoop } from '../process/telemetry/event-loop.ts';
 import { defaultMemoryBytes, youngSpaceAdvice } from '../process/heap.ts';
 import { Member } from './member.ts';
 import type { Membership, MemberRole } from '../rpc/membership.ts';
-import { StoreDoors } from '../rpc/store-doors.ts';
-import type { Door, StoreDoorsConfig } from '../rpc/store-doors.ts';
-import { membershipOf } from '../rpc/membership-of.ts';
+import { StoreListeners } from '../rpc/store-doors.ts';
+import type { StoreListener, StoreListenersConfig } from '../rpc/store-doors.ts';
+import { createMembership } from '../rpc/membership-of.ts';
 import type { MembershipConfig } from '../rpc/membership-of.ts';
 import { Metrics } from '../process/telemetry/metrics.ts';
 import { Tracing } from './tracing.ts';
@@ -82,7 +82,7 @@ export interface RunningRole {
 }
 
 /** The settings that a host reads; all roles have them (`commonSettings`). */
-export interface HostConfig extends Partial<LimitSettings>, MembershipConfig, StoreDoorsConfig {
+export interface HostConfig extends Partial<LimitSettings>, MembershipConfig, StoreListenersConfig {
   readonly faults: boolean;
   readonly 'call.deadline': number;
   readonly memory?: number | undefined;
@@ -113,7 +113,7 @@ export type RoleServices = Pick<
 >;
 
 /** The role's own part of a graceful shutdown. `Host.stop` uses these fields in order. */
-export interface RoleEnd {
+export interface RoleShutdown {
   /** Finishes the requests that were already accepted, while the servers are still running. */
   readonly drain?: () => Promise<unknown>;
   /** How many milliseconds the calls still in progress get after `drain`. */
@@ -138,7 +138,7 @@ export class Host {
   readonly faults: Faults;
   readonly membership: Membership;
   /** The TLS and access settings of the store ports that `serveClients` opens. */
-  readonly storeDoors: StoreDoors;
+  readonly storeListeners: StoreListeners;
   readonly #options: HostOptions;
   readonly #tracing: Tracing;
   readonly #startedAt: number;
@@ -174,9 +174,9 @@ export class Host {
     const renew = (): void => {
       for (const each of [...this.#servers, this.#pages]) each?.renew();
     };
-    this.membership = membershipOf(config, header, this.metrics, log, renew);
+    this.membership = createMembership(config, header, this.metrics, log, renew);
     try {
-      this.storeDoors = new StoreDoors(config, this.membership, log, renew);
+      this.storeListeners = new StoreListeners(config, this.membership, log, renew);
     } catch (error) {
       this.membership.close?.();
       throw error;
@@ -323,7 +323,7 @@ export class Host {
 
   /** Opens an additional gRPC port for clients, such as that of a store. Throws SynodError if it cannot listen. */
   async serveClients(
-    { port, admit }: Door,
+    { port, admit }: StoreListener,
     { rights, ...options }: Omit<ServeOptions, 'address' | 'facing' | 'log'> & { readonly rights: Rights },
   ): Promise<RunningServer> {
     const { config } = this.#options;
@@ -397,7 +397,7 @@ export class Host {
       status: (at, timeoutMs) => {
         const member = new Member(role, header.id, at, this);
         return member
-          .asked()
+          .statusSource()
           .status(timeoutMs)
           .finally(() => {
             member.close();
@@ -438,7 +438,7 @@ export class Host {
    * Stops the role and then the host's own services. It also works after a failed start. If a step fails, the remaining
    * steps still run, and the first error is thrown at the end.
    */
-  async stop({ drain, callsMs, close }: RoleEnd): Promise<void> {
+  async stop({ drain, callsMs, close }: RoleShutdown): Promise<void> {
     this.#isStopping = true;
     this.#pages?.setStopping();
     for (const each of this.#servers) each.setServing(false);
@@ -447,7 +447,7 @@ export class Host {
       drain,
       () => Promise.all(this.#servers.map((each) => each.close(callsMs))),
       close,
-      () => this.#endOwn(),
+      () => this.#stopOwnServices(),
     ])
       try {
         await step?.();
@@ -457,20 +457,20 @@ export class Host {
     if (errors.length > 0) throw errors[0];
   }
 
-  async #endOwn(): Promise<void> {
+  async #stopOwnServices(): Promise<void> {
     for (const stop of this.#timers) stop();
     this.#arrival?.stop();
     this.eventLoop.stop();
     this.faults.stop();
     this.membership.close?.();
-    this.storeDoors.close();
+    this.storeListeners.close();
     await this.#pages?.close();
   }
 
   #updateHealth(): void {
     const isReady = this.notReady().length === 0;
     for (const each of this.#ownServers) each.setServing(isReady);
-    void this.#referral?.look(isReady);
+    void this.#referral?.update(isReady);
   }
 }
 

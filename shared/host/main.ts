@@ -45,12 +45,12 @@ export function runRole(program: RoleProgram): void {
 export function runRoles(read: () => readonly ConfiguredRole[]): void {
   tuneEngine();
   runMain(async () => {
-    const roles = read().map((each) => ({ ...each, log: logOf(each.program.role, each.config) }));
+    const roles = read().map((each) => ({ ...each, log: createRoleLogger(each.program.role, each.config) }));
     const [first] = roles as [(typeof roles)[number]];
     const isShared = roles.length > 1;
     const lifecycle = new Lifecycle({
       isShared,
-      log: isShared ? logOf('node', first.config) : first.log,
+      log: isShared ? createRoleLogger('node', first.config) : first.log,
       graceMs: roles.reduce((sum, { config }) => sum + config['stop.grace'], 0),
     });
     lifecycle.install();
@@ -77,7 +77,7 @@ export function runRoles(read: () => readonly ConfiguredRole[]): void {
   });
 }
 
-function logOf(role: string, config: ConfiguredRole['config']): Log {
+function createRoleLogger(role: string, config: ConfiguredRole['config']): Log {
   return createLogger({ role, id: config.id, level: config['log.level'] });
 }
 
@@ -112,7 +112,7 @@ export function reflection(config: Pick<ConfiguredRole['config'], 'reflection' |
 }
 
 /** Error codes of transient failures, after which a restart may succeed. */
-const MAY_PASS: readonly string[] = ['UNAVAILABLE', 'RESOURCE_EXHAUSTED', 'INTERNAL'];
+const TRANSIENT_CODES: readonly string[] = ['UNAVAILABLE', 'RESOURCE_EXHAUSTED', 'INTERNAL'];
 
 /**
  * Runs a program's startup function, and exits if it fails. A SynodError is printed as its message, any other error
@@ -138,7 +138,7 @@ export function runMain(main: () => Promise<void>): void {
             `permission was denied at the start: ${messageOf(thrown)}. Check the owner and mode of the files that this process uses`,
           )
         : thrown;
-      const refused = error instanceof SynodError && !MAY_PASS.includes(error.code);
+      const refused = error instanceof SynodError && !TRANSIENT_CODES.includes(error.code);
       const text =
         error instanceof SynodError ? error.message : error instanceof Error ? String(error.stack) : messageOf(error);
       end(text, refused ? EXIT.refused : EXIT.failed);

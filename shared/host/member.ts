@@ -16,7 +16,7 @@ import { AcceptorServiceService } from '../wire/gen/synod/v1/acceptor_service.ts
 import type { Link } from '../wire/gen/synod/v1/common.ts';
 import { LearnerServiceService } from '../wire/gen/synod/v1/learner_service.ts';
 import { ProposerServiceService } from '../wire/gen/synod/v1/proposer_service.ts';
-import type { Asked, Said } from './discovery/arrival.ts';
+import type { StatusSource, MemberStatus } from './discovery/arrival.ts';
 import type { Faults } from '../rpc/faults/faults.ts';
 import { errorReader } from '../rpc/call-error.ts';
 import { Channel } from '../rpc/link/channel.ts';
@@ -40,7 +40,7 @@ export interface MemberPorts {
 }
 
 /** Error codes that suggest that a process of another role or cluster is at the member's address. */
-const OF_OTHERS = new Set(['FAILED_PRECONDITION', 'PERMISSION_DENIED', 'UNAUTHENTICATED', 'UNIMPLEMENTED']);
+const WRONG_PROCESS_CODES = new Set(['FAILED_PRECONDITION', 'PERMISSION_DENIED', 'UNAUTHENTICATED', 'UNIMPLEMENTED']);
 
 export class Member {
   readonly role: MemberRole;
@@ -50,7 +50,7 @@ export class Member {
   readonly #ports: MemberPorts;
   readonly #tuning: ChannelTuning;
   readonly #connections: Channel[] = [];
-  #heardAt: number | undefined;
+  #lastMessageAt: number | undefined;
   #roundTripUs: number | undefined;
   #trouble: string | undefined = 'not connected yet';
   /** The code of the last failure that was logged, so that it is not logged again. Undefined while the member works. */
@@ -88,7 +88,7 @@ export class Member {
 
   /** Milliseconds since the last message from the member. Undefined before the first one. */
   get heardMsAgo(): number | undefined {
-    return this.#heardAt === undefined ? undefined : Math.max(0, this.#ports.clock.now() - this.#heardAt);
+    return this.#lastMessageAt === undefined ? undefined : Math.max(0, this.#ports.clock.now() - this.#lastMessageAt);
   }
 
   /**
@@ -105,8 +105,8 @@ export class Member {
   }
 
   /** Call this for each message received from the member. */
-  heard(): void {
-    this.#heardAt = this.#ports.clock.now();
+  recordMessage(): void {
+    this.#lastMessageAt = this.#ports.clock.now();
   }
 
   /**
@@ -118,12 +118,12 @@ export class Member {
   }
 
   /** Records the round-trip time of a message that was sent at `sentAt` and has just been answered. */
-  answered(sentAt: number): void {
+  recordRoundTrip(sentAt: number): void {
     this.#roundTripUs = Math.max(0, Math.round((this.#ports.clock.now() - sentAt) * 1_000));
   }
 
   /** Records that the member responded correctly, and logs the recovery if a failure was logged before. */
-  works(): void {
+  recordSuccess(): void {
     this.#trouble = undefined;
     if (this.#logged === undefined) return;
     this.#logged = undefined;
@@ -131,7 +131,7 @@ export class Member {
   }
 
   /** Records the end of a stream that had worked. This is not logged, because most streams reopen immediately. */
-  lost({ message }: SynodError): void {
+  recordDisconnect({ message }: SynodError): void {
     this.#roundTripUs = undefined;
     this.#trouble = message;
   }
@@ -140,7 +140,7 @@ export class Member {
    * Records that the member cannot be used. Repeats of the same error code are not logged. A refusal is logged as an
    * error, because it points to a wrong setting.
    */
-  fails({ code, message }: SynodError): void {
+  recordFailure({ code, message }: SynodError): void {
     this.#trouble = message;
     if (this.#logged === code || this.#isClosed) return;
     this.#logged = code;
@@ -153,10 +153,10 @@ export class Member {
    * does so, at most once per `callMs`, if the call was refused, because another process may have taken over the
    * member's old address.
    */
-  lookAgain(error: unknown): void {
+  reconnectAfterFailure(error: unknown): void {
     const now = this.#ports.clock.now();
     const { callMs } = this.#ports.timing ?? DEFAULT_TIMING;
-    if (error instanceof SynodError && OF_OTHERS.has(error.code) && now - this.#renewedAt >= callMs) {
+    if (error instanceof SynodError && WRONG_PROCESS_CODES.has(error.code) && now - this.#renewedAt >= callMs) {
       this.#renewedAt = now;
       this.connection.renew();
     } else this.connection.renewIfStuck();
@@ -185,7 +185,7 @@ export class Member {
   }
 
   /** Returns a handle with which discovery can call this member's `Status`. */
-  asked(header: Header = this.#ports.header): Asked {
+  statusSource(header: Header = this.#ports.header): StatusSource {
     return { role: this.role, id: this.id, status: (timeoutMs) => this.#status(header, timeoutMs) };
   }
 
@@ -194,7 +194,7 @@ export class Member {
     for (const connection of this.#connections) connection.close();
   }
 
-  #status(header: Header, timeoutMs: number): Promise<Said> {
+  #status(header: Header, timeoutMs: number): Promise<MemberStatus> {
     const request = { header: writeHeader(header) };
     switch (this.role) {
       case 'acceptor':
@@ -297,15 +297,15 @@ export class MemberStream<Message, Req, Res, Frame> {
   }
 
   #onDown(reason: SynodError, refused: boolean): void {
-    if (this.#isWelcome) this.#member.lost(reason);
-    else this.#member.fails(reason);
+    if (this.#isWelcome) this.#member.recordDisconnect(reason);
+    else this.#member.recordFailure(reason);
     this.#isWelcome = false;
     this.#options.onDown(reason, refused);
   }
 
   #onMessage(message: Res): void {
     const { read, welcome, onUp, onFrame } = this.#options;
-    this.#member.heard();
+    this.#member.recordMessage();
     let frame: Frame;
     let from: ReturnType<typeof welcome>;
     try {
@@ -318,14 +318,14 @@ export class MemberStream<Message, Req, Res, Frame> {
       return;
     }
     const heartbeat = this.#options.pulse?.(frame);
-    if (heartbeat !== undefined && heartbeat.value > 0) this.#member.answered(heartbeat.value / 1_000);
+    if (heartbeat !== undefined && heartbeat.value > 0) this.#member.recordRoundTrip(heartbeat.value / 1_000);
     if (heartbeat !== undefined) this.#options.onPulse?.(heartbeat.value);
     if (heartbeat?.isAlone === true) return;
     // R14: handling a welcome costs work for every log, so repeated welcomes are ignored.
     if (from !== undefined && this.#isWelcome) return;
-    if (from !== undefined && this.#isRight(from, frame)) {
+    if (from !== undefined && this.#acceptsWelcome(from, frame)) {
       this.#isWelcome = true;
-      this.#member.works();
+      this.#member.recordSuccess();
       onUp?.(frame);
     }
     if (this.#isWelcome) onFrame?.(frame);
@@ -336,7 +336,7 @@ export class MemberStream<Message, Req, Res, Frame> {
    * R9, R11: rejects the stream unless the welcome is from the expected member. Votes and digests are counted per
    * member, so one member that answers at two addresses must not be counted twice.
    */
-  #isRight(from: Pick<Header, 'role' | 'id'>, frame: Frame): boolean {
+  #acceptsWelcome(from: Pick<Header, 'role' | 'id'>, frame: Frame): boolean {
     const { role, id } = this.#member;
     const isMeant = from.role === role && from.id === id;
     const wrong = isMeant ? this.#options.objection?.(frame) : this.#member.wrongAddress(from);
@@ -346,7 +346,7 @@ export class MemberStream<Message, Req, Res, Frame> {
 
   #reject(why: SynodError): void {
     this.#isWelcome = false;
-    this.#member.fails(why);
+    this.#member.recordFailure(why);
     // Drop this stream. The member that really is at this address may allow only one stream per caller, so this stream
     // would displace our proper stream to it.
     this.#stream.startElsewhere();

@@ -169,7 +169,7 @@ export function quorumFault(config: {
 }
 
 /** The `data` setting of a role that stores data on disk. */
-export const dataFolder = text({
+export const dataDirectorySetting = text({
   describe: 'the data directory of this process; created if it is missing',
   form: 'DIR',
 });

@@ -2,12 +2,12 @@
 import { createHash } from 'node:crypto';
 
 /** Hashes a name to a 64-bit id, so that every learner derives the same id. */
-export function numberOf(name: string): bigint {
+export function hashToId(name: string): bigint {
   // Set the lowest bit, because an id of 0 means "none".
   return createHash('sha256').update(name).digest().readBigUInt64BE(0) | 1n;
 }
 
 /** Returns the `cluster_id` that the store with this log puts in its responses. */
 export function storeIdOf(cluster: string, log: string): bigint {
-  return numberOf(`${cluster} ${log}`);
+  return hashToId(`${cluster} ${log}`);
 }

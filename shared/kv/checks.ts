@@ -41,7 +41,8 @@ export function checkTxn(request: TxnRequest, opsMax: number): void {
 
 /** Throws a Refusal if a branch would put a key twice, or put and delete it. */
 function requireDistinctKeys({ success, failure }: TxnRequest): void {
-  for (const ops of [success, failure]) if (ops.length > 1 || ops[0]?.request?.$case === 'requestTxn') changesOf(ops);
+  for (const ops of [success, failure])
+    if (ops.length > 1 || ops[0]?.request?.$case === 'requestTxn') collectChanges(ops);
 }
 
 /**
@@ -92,7 +93,7 @@ interface Changes {
  * Collects the changes of `ops`, and throws a Refusal if a key would be put twice, or both put and deleted. The two
  * branches of a nested transaction do not conflict, because only one runs.
  */
-function changesOf(ops: readonly RequestOp[]): Changes {
+function collectChanges(ops: readonly RequestOp[]): Changes {
   const deletes = ops.flatMap(({ request }) => {
     if (request?.$case !== 'requestDeleteRange') return [];
     const { from, below } = boundsOf(request.value.key, request.value.rangeEnd);
@@ -108,7 +109,7 @@ function changesOf(ops: readonly RequestOp[]): Changes {
   };
   for (const { request } of ops) {
     if (request?.$case !== 'requestTxn') continue;
-    const [success, failure] = [changesOf(request.value.success), changesOf(request.value.failure)];
+    const [success, failure] = [collectChanges(request.value.success), collectChanges(request.value.failure)];
     add(new Set([...success.puts, ...failure.puts]));
     deletes.push(...success.deletes, ...failure.deletes);
   }

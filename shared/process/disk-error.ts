@@ -26,15 +26,15 @@ export interface Space {
  * Returns the space of the file system that holds a directory, or will hold it once it is created. Returns undefined if
  * that cannot be determined.
  */
-export function spaceIn(folder: string): Space | undefined {
+export function spaceIn(directory: string): Space | undefined {
   try {
-    const { bavail, blocks, bsize, files, ffree } = statfsSync(folder);
+    const { bavail, blocks, bsize, files, ffree } = statfsSync(directory);
     // Some file systems report zero blocks. That means "unknown", not "full".
     if (blocks === 0) return undefined;
     return { free: bavail * bsize, total: blocks * bsize, files: files === 0 ? Infinity : ffree };
   } catch {
-    const above = dirname(folder);
-    return existsSync(folder) || above === folder ? undefined : spaceIn(above);
+    const above = dirname(directory);
+    return existsSync(directory) || above === directory ? undefined : spaceIn(above);
   }
 }
 
@@ -45,18 +45,18 @@ export function spaceIn(folder: string): Space | undefined {
 const FILES_MIN = 4;
 
 /** Returns the message for a full disk, including how much space or how many inodes are left. */
-export function fullText(folder: string): string {
-  const space = spaceIn(folder);
+export function fullText(directory: string): string {
+  const space = spaceIn(directory);
   if (space !== undefined && space.files < FILES_MIN && space.free >= FULL_BELOW_BYTES)
-    return `the file system has no room for more files (inodes), although it has space: ${space.files} are left in ${folder}`;
-  return `the disk is full: ${spaceText(folder)}`;
+    return `the file system has no room for more files (inodes), although it has space: ${space.files} are left in ${directory}`;
+  return `the disk is full: ${spaceText(directory)}`;
 }
 
 /** For example `12.0 of 64.0 MiB are free in data/learner-1`. */
-export function spaceText(folder: string): string {
-  const space = spaceIn(folder);
+export function spaceText(directory: string): string {
+  const space = spaceIn(directory);
   const left = space === undefined ? '' : `${mebibytes(space.free)} of ${mebibytes(space.total)} MiB are free `;
-  return `${left}in ${folder}`;
+  return `${left}in ${directory}`;
 }
 
 /**
@@ -64,21 +64,21 @@ export function spaceText(folder: string): string {
  * read-only file system or an I/O error (UNAVAILABLE) may be transient, so a restart can help. Anything else needs an
  * operator (FAILED_PRECONDITION).
  */
-export function folderError(what: string, error: unknown, folder: string): SynodError {
+export function directoryError(what: string, error: unknown, directory: string): SynodError {
   const passes = ['EROFS', 'EIO'].includes(diskErrorCode(error)) ? 'UNAVAILABLE' : 'FAILED_PRECONDITION';
   const code = isShortage(error) ? 'RESOURCE_EXHAUSTED' : passes;
-  return new SynodError(code, `${what}: ${diskErrorText(error, folder)}`, 'none', error);
+  return new SynodError(code, `${what}: ${diskErrorText(error, directory)}`, 'none', error);
 }
 
 /** Returns the message for an error that occurred while writing to a directory. */
-export function diskErrorText(error: unknown, folder: string): string {
+export function diskErrorText(error: unknown, directory: string): string {
   switch (nameOf(error)) {
     case 'ENOSPC':
-      return fullText(folder);
+      return fullText(directory);
     case 'EDQUOT':
-      return `the disk quota is used up in ${folder}`;
+      return `the disk quota is used up in ${directory}`;
     case 'EROFS':
-      return `the file system is read-only in ${folder}`;
+      return `the file system is read-only in ${directory}`;
     case 'EMFILE':
       return 'this process has as many files and connections open as it may (ulimit -n)';
     case 'ENFILE':
@@ -86,11 +86,11 @@ export function diskErrorText(error: unknown, folder: string): string {
     case 'ENOMEM':
       return 'this process gets no more memory: check the free memory and its limits (ulimit -v)';
     case 'EIO':
-      return (spaceIn(folder)?.free ?? Infinity) < FULL_BELOW_BYTES
-        ? fullText(folder)
-        : `the disk reports an input or output error in ${folder}`;
+      return (spaceIn(directory)?.free ?? Infinity) < FULL_BELOW_BYTES
+        ? fullText(directory)
+        : `the disk reports an input or output error in ${directory}`;
     case 'MDB_MAP_FULL':
-      return `the store in ${folder} cannot grow: this process may not map more memory (ulimit -v)`;
+      return `the store in ${directory} cannot grow: this process may not map more memory (ulimit -v)`;
     default:
       return messageOf(error);
   }
@@ -100,9 +100,9 @@ export function diskErrorText(error: unknown, folder: string): string {
  * Wraps an error in one with the same code and the message from `diskErrorText`. `path` is added to the message,
  * because errors from calls on a file descriptor do not name the file.
  */
-export function explained(error: unknown, folder: string, path = folder): Error {
-  const text = diskErrorText(error, folder);
-  const message = text.includes(folder) || isShortage(error) ? text : `${text} '${path}'`;
+export function explained(error: unknown, directory: string, path = directory): Error {
+  const text = diskErrorText(error, directory);
+  const message = text.includes(directory) || isShortage(error) ? text : `${text} '${path}'`;
   return Object.assign(new Error(message, { cause: error }), { code: diskErrorCode(error) });
 }
 

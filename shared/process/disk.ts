@@ -4,8 +4,8 @@ import { dirname, join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { SynodError } from '../base/errors.ts';
 import type { Disk, DiskFile, OpenMode } from '../base/disk.ts';
-import { explained, folderError } from './disk-error.ts';
-import { makeFolder } from './files.ts';
+import { explained, directoryError } from './disk-error.ts';
+import { makeDirectory } from './files.ts';
 import { surroundings, whyUnsafe } from './volume.ts';
 
 /**
@@ -40,35 +40,35 @@ const QUICK_SYNC_MS = 2;
  * Opens a data directory, and creates it with mode 0700 if it is missing. Rejects with FAILED_PRECONDITION if the path
  * is not a directory, or if other users can write to it (see `whyUnsafe`).
  */
-export async function openFolder(path: string): Promise<Disk & { close(): Promise<void> }> {
-  const folder = resolve(path);
+export async function openDirectoryDisk(path: string): Promise<Disk & { close(): Promise<void> }> {
+  const directory = resolve(path);
   try {
     // Sync the parent of each new directory, so that the directory survives a crash just as the files in it do.
-    for (const made of makeFolder(folder)) await syncPath(dirname(made));
+    for (const made of makeDirectory(directory)) await syncPath(dirname(made));
   } catch (error) {
-    throw folderError(`the data directory ${folder} cannot be made`, error, dirname(folder));
+    throw directoryError(`the data directory ${directory} cannot be made`, error, dirname(directory));
   }
-  await checkFolder(folder);
-  return new FolderDisk(folder);
+  await checkDirectory(directory);
+  return new DirectoryDisk(directory);
 }
 
 /**
  * Opens an existing directory for reading, as `synodctl journal` does. Nothing is created, and permissions are not
  * checked.
  */
-export function readFolder(path: string): Disk {
-  return new FolderDisk(resolve(path));
+export function readDirectoryDisk(path: string): Disk {
+  return new DirectoryDisk(resolve(path));
 }
 
-async function checkFolder(folder: string): Promise<void> {
-  const stat = await fs.promises.stat(folder);
+async function checkDirectory(directory: string): Promise<void> {
+  const stat = await fs.promises.stat(directory);
   const fail = (what: string): never => {
-    throw new SynodError('FAILED_PRECONDITION', `the data directory ${folder} ${what}`);
+    throw new SynodError('FAILED_PRECONDITION', `the data directory ${directory} ${what}`);
   };
-  if (!stat.isDirectory()) fail('is not a folder');
-  const above = await fs.promises.stat(dirname(await fs.promises.realpath(folder)));
+  if (!stat.isDirectory()) fail('is not a directory');
+  const above = await fs.promises.stat(dirname(await fs.promises.realpath(directory)));
   const { uid, gid, mode } = stat;
-  const why = whyUnsafe(folder, { uid, gid, mode, isMountPoint: stat.dev !== above.dev }, surroundings());
+  const why = whyUnsafe(directory, { uid, gid, mode, isMountPoint: stat.dev !== above.dev }, surroundings());
   if (why !== undefined) fail(why);
 }
 
@@ -77,70 +77,70 @@ async function syncPath(path: string): Promise<void> {
   await handle.sync().finally(() => handle.close());
 }
 
-class FolderDisk implements Disk {
-  readonly #folder: string;
+class DirectoryDisk implements Disk {
+  readonly #directory: string;
   /**
    * The directory's descriptor, for fsync. It is opened before the first file is written and stays open until `close`,
    * so that a new file's name can still be made durable when the process has run out of descriptors.
    */
-  #names: Promise<number> | undefined;
+  #directoryFd: Promise<number> | undefined;
 
-  constructor(folder: string) {
-    this.#folder = folder;
+  constructor(directory: string) {
+    this.#directory = directory;
   }
 
   readonly freeBytes = async (): Promise<number | undefined> => {
-    const { bavail, blocks, bsize } = await fs.promises.statfs(this.#folder);
+    const { bavail, blocks, bsize } = await fs.promises.statfs(this.#directory);
     return blocks === 0 ? undefined : bavail * bsize;
   };
 
   async list(): Promise<string[]> {
-    return (await fs.promises.readdir(this.#folder)).sort();
+    return (await fs.promises.readdir(this.#directory)).sort();
   }
 
   async open(name: string, mode: OpenMode): Promise<DiskFile> {
-    if (mode !== 'read') await this.#openNames();
-    const path = join(this.#folder, name);
+    if (mode !== 'read') await this.#openDirectoryFd();
+    const path = join(this.#directory, name);
     try {
-      return new FolderFile(await calls.open(path, FLAGS[mode], 0o600), path);
+      return new DirectoryFile(await calls.open(path, FLAGS[mode], 0o600), path);
     } catch (error) {
-      throw explained(error, this.#folder);
+      throw explained(error, this.#directory);
     }
   }
 
   rename(from: string, to: string): Promise<void> {
-    return fs.promises.rename(join(this.#folder, from), join(this.#folder, to));
+    return fs.promises.rename(join(this.#directory, from), join(this.#directory, to));
   }
 
   remove(name: string): Promise<void> {
-    return fs.promises.unlink(join(this.#folder, name));
+    return fs.promises.unlink(join(this.#directory, name));
   }
 
   async syncDirectory(): Promise<void> {
     try {
-      await calls.fsync(await this.#openNames());
+      await calls.fsync(await this.#openDirectoryFd());
     } catch (error) {
-      throw explained(error, this.#folder);
+      throw explained(error, this.#directory);
     }
   }
 
   /** Closes the directory's descriptor. Callers must close the files that they opened. */
   async close(): Promise<void> {
-    const names = this.#names;
-    this.#names = undefined;
+    const names = this.#directoryFd;
+    this.#directoryFd = undefined;
     await names?.then(calls.close, () => undefined);
   }
 
-  #openNames(): Promise<number> {
-    this.#names ??= calls.open(this.#folder, 'r').catch((error: unknown) => {
-      this.#names = undefined;
-      throw explained(error, this.#folder);
+  #openDirectoryFd(): Promise<number> {
+    this.#directoryFd ??= calls.open(this.#directory, 'r').catch((error: unknown) => {
+      this.#directoryFd = undefined;
+      throw explained(error, this.#directory);
     });
-    return this.#names;
+    return this.#directoryFd;
   }
 }
 
-class FolderFile implements DiskFile {
+class DirectoryFile implements DiskFile {
   /** Undefined after `close`, because the kernel reuses the number for the next file or socket. */
   #descriptor: number | undefined;
   readonly #path: string;

@@ -76,7 +76,7 @@ export function replaceFiles(files: readonly NewFile[]): void {
     for (const { path } of files) if (existsSync(draftOf(path))) removeFile(draftOf(path));
     throw error;
   }
-  for (const folder of new Set(files.map(({ path }) => dirname(path)))) syncFolder(folder);
+  for (const directory of new Set(files.map(({ path }) => dirname(path)))) syncDirectory(directory);
 }
 
 /**
@@ -102,13 +102,13 @@ export async function replaceFileWith<T>(
   }
   // Some directories, such as network shares, cannot be synced. The file itself is complete, so fail only on a real I/O
   // error.
-  const folder = await open(dirname(path)).catch(() => undefined);
+  const directory = await open(dirname(path)).catch(() => undefined);
   try {
-    await folder?.sync();
+    await directory?.sync();
   } catch (error) {
     if (diskErrorCode(error) === 'EIO') throw error;
   } finally {
-    await folder?.close();
+    await directory?.close();
   }
   return result;
 }
@@ -130,12 +130,12 @@ function writeDraft({ path, content, mode = 0o600, inherits = false }: NewFile):
 }
 
 /** Syncs a directory, which makes the creation, renaming and removal of its files durable. */
-export function syncFolder(path: string): void {
-  const folder = openSync(path, 'r');
+export function syncDirectory(path: string): void {
+  const directory = openSync(path, 'r');
   try {
-    fsyncSync(folder);
+    fsyncSync(directory);
   } finally {
-    closeSync(folder);
+    closeSync(directory);
   }
 }
 
@@ -143,22 +143,22 @@ export function syncFolder(path: string): void {
  * Creates a directory and its missing parents, and returns the created paths, outermost first. The caller needs them
  * all to sync each one; Node's `recursive` option returns only the outermost. Throws the system's errors.
  */
-export function makeFolder(path: string, mode = 0o700): readonly string[] {
-  const folder = resolve(path);
-  if (isFolder(folder)) return [];
-  const above = dirname(folder);
-  const made = existsSync(above) ? [] : makeFolder(above, mode);
+export function makeDirectory(path: string, mode = 0o700): readonly string[] {
+  const directory = resolve(path);
+  if (isDirectory(directory)) return [];
+  const above = dirname(directory);
+  const made = existsSync(above) ? [] : makeDirectory(above, mode);
   try {
-    mkdirSync(folder, { mode });
+    mkdirSync(directory, { mode });
   } catch (error) {
     // Another process may have created the directory in the meantime.
-    if (!isFolder(folder)) throw error;
+    if (!isDirectory(directory)) throw error;
     return made;
   }
-  return [...made, folder];
+  return [...made, directory];
 }
 
-function isFolder(path: string): boolean {
+function isDirectory(path: string): boolean {
   return statSync(path, { throwIfNoEntry: false })?.isDirectory() === true;
 }
 
@@ -166,10 +166,10 @@ function isFolder(path: string): boolean {
  * Whether a member's data directory exists and contains anything besides lock sockets and system entries such as
  * `lost+found`. Throws the system's errors.
  */
-export function holdsData(folder: string): boolean {
+export function holdsData(directory: string): boolean {
   return (
-    statSync(folder, { throwIfNoEntry: false }) !== undefined &&
-    readdirSync(folder).some((name) => !isSystemFile(name) && !name.startsWith('lock.'))
+    statSync(directory, { throwIfNoEntry: false }) !== undefined &&
+    readdirSync(directory).some((name) => !isSystemFile(name) && !name.startsWith('lock.'))
   );
 }
 
@@ -190,15 +190,15 @@ export function giveToOwner(file: string, { uid, gid }: Pick<Stats, 'uid' | 'gid
  * are complete. Otherwise, after kill -9 or a power loss, the members could start as a cluster that lacks logs or
  * reissues fencing tokens.
  */
-export function isIncomplete(folder: string): boolean {
-  return existsSync(join(folder, INCOMPLETE));
+export function isIncomplete(directory: string): boolean {
+  return existsSync(join(directory, INCOMPLETE));
 }
 
 /** Throws FAILED_PRECONDITION if a member's data directory belongs to an unfinished restore. */
-export function requireComplete(folder: string): void {
-  if (isIncomplete(folder))
+export function requireComplete(directory: string): void {
+  if (isIncomplete(directory))
     throw new SynodError(
       'FAILED_PRECONDITION',
-      `a cluster restore has not finished ${folder}. Unless it still runs, delete all that it made in its --into, and restore again`,
+      `a cluster restore has not finished ${directory}. Unless it still runs, delete all that it made in its --into, and restore again`,
     );
 }

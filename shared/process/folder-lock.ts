@@ -15,10 +15,10 @@ import { join, resolve } from 'node:path';
 import { SynodError } from '../base/errors.ts';
 import { giveToOwner, isThere, removeFile } from './files.ts';
 import { diskErrorCode, isDenied } from '../base/disk.ts';
-import { folderError } from './disk-error.ts';
+import { directoryError } from './disk-error.ts';
 import { watchFile } from './watched.ts';
 
-export interface FolderLock {
+export interface DirectoryLock {
   release(): Promise<void>;
 }
 
@@ -30,17 +30,17 @@ const ADDRESS_BYTES_MAX = 100;
  * Locks a directory for this process. Rejects with FAILED_PRECONDITION if another process holds the lock. `onLost` is
  * called if the socket file is removed later; this process must then exit, because another one could take the lock.
  */
-export async function lockFolder(path: string, onLost?: (reason: string) => void): Promise<FolderLock> {
-  const folder = resolve(path);
-  const fd = fs.openSync(folder, 'r');
+export async function lockDirectory(path: string, onLost?: (reason: string) => void): Promise<DirectoryLock> {
+  const directory = resolve(path);
+  const fd = fs.openSync(directory, 'r');
   let held: Socket;
   try {
-    held = await take(folder, fd);
+    held = await take(directory, fd);
   } catch (error) {
     fs.closeSync(fd);
     throw error;
   }
-  const unwatch = onLost === undefined ? undefined : watchFile(join(folder, held.name), onLost);
+  const unwatch = onLost === undefined ? undefined : watchFile(join(directory, held.name), onLost);
   return {
     release: async () => {
       unwatch?.();
@@ -54,9 +54,9 @@ export async function lockFolder(path: string, onLost?: (reason: string) => void
  * Like `lockDirectory`, for a caller that only reads. A directory on a read-only mount cannot be locked. In that case
  * this only checks that no process holds the lock now; one could still start later through another mount.
  */
-export async function lockToRead(path: string): Promise<FolderLock> {
+export async function lockToRead(path: string): Promise<DirectoryLock> {
   try {
-    return await lockFolder(path);
+    return await lockDirectory(path);
   } catch (error) {
     if (!(error instanceof SynodError) || diskErrorCode(error.cause) !== 'EROFS') throw error;
   }
@@ -66,10 +66,10 @@ export async function lockToRead(path: string): Promise<FolderLock> {
 
 /** Rejects with a HeldError if a process holds the directory's lock. Changes nothing on disk. */
 export async function requireUnlocked(path: string): Promise<void> {
-  const folder = resolve(path);
-  const fd = fs.openSync(folder, 'r');
+  const directory = resolve(path);
+  const fd = fs.openSync(directory, 'r');
   try {
-    await refuseIfHeld(folder, undefined, (name) => socketAddress(folder, fd, name));
+    await refuseIfHeld(directory, undefined, (name) => socketAddress(directory, fd, name));
   } finally {
     fs.closeSync(fd);
   }
@@ -81,23 +81,23 @@ interface Socket {
 }
 
 /** Takes the lock by listening on a new socket in the directory. Rejects if another process holds the lock. */
-async function take(folder: string, fd: number): Promise<Socket> {
+async function take(directory: string, fd: number): Promise<Socket> {
   const name = `lock.${randomBytes(6).toString('hex')}.sock`;
-  const address = (of: string): string => socketAddress(folder, fd, of);
+  const address = (of: string): string => socketAddress(directory, fd, of);
   const server = net.createServer((socket) => socket.destroy());
   try {
     await listen(server, address(name));
-    fs.chmodSync(join(folder, name), 0o600);
+    fs.chmodSync(join(directory, name), 0o600);
     // If root owned the socket, the directory's owner could not connect to it later to find out that it is stale.
-    giveToOwner(join(folder, name), fs.fstatSync(fd));
-    await refuseIfHeld(folder, name, address);
-    fs.lstatSync(join(folder, name));
+    giveToOwner(join(directory, name), fs.fstatSync(fd));
+    await refuseIfHeld(directory, name, address);
+    fs.lstatSync(join(directory, name));
   } catch (error) {
     await close(server);
     if (error instanceof SynodError) throw error;
     // Another process checked our socket between bind and listen, took it for stale, and removed it.
-    if (diskErrorCode(error) === 'ENOENT' && isThere(folder)) throw new HeldError(folder);
-    throw folderError(`the data directory ${folder} cannot be locked`, error, folder);
+    if (diskErrorCode(error) === 'ENOENT' && isThere(directory)) throw new HeldError(directory);
+    throw directoryError(`the data directory ${directory} cannot be locked`, error, directory);
   }
   // The lock must not keep the process alive.
   server.unref();
@@ -108,14 +108,14 @@ async function take(folder: string, fd: number): Promise<Socket> {
  * Returns the address of a socket in the directory. A path that is too long is shortened through `/proc/self/fd`, if
  * that exists.
  */
-function socketAddress(folder: string, fd: number, name: string): string {
-  const path = join(folder, name);
+function socketAddress(directory: string, fd: number, name: string): string {
+  const path = join(directory, name);
   if (Buffer.byteLength(path) <= ADDRESS_BYTES_MAX) return path;
   const short = `/proc/self/fd/${fd}`;
   if (fs.existsSync(short)) return `${short}/${name}`;
   throw new SynodError(
     'FAILED_PRECONDITION',
-    `the path of the data directory ${folder} is too long to be locked: at most ${ADDRESS_BYTES_MAX - name.length - 1} bytes here`,
+    `the path of the data directory ${directory} is too long to be locked: at most ${ADDRESS_BYTES_MAX - name.length - 1} bytes here`,
   );
 }
 
@@ -123,23 +123,27 @@ function socketAddress(folder: string, fd: number, name: string): string {
  * Rejects if another live process has a lock socket here. `own` is the name of this process's socket; stale sockets are
  * removed only if it is given.
  */
-async function refuseIfHeld(folder: string, own: string | undefined, address: (name: string) => string): Promise<void> {
-  for (const name of fs.readdirSync(folder)) {
+async function refuseIfHeld(
+  directory: string,
+  own: string | undefined,
+  address: (name: string) => string,
+): Promise<void> {
+  for (const name of fs.readdirSync(directory)) {
     if (name === own || !NAME.test(name)) continue;
-    const answer = await knock(address(name));
+    const answer = await probeOwner(address(name));
     if (answer === 'forbidden')
       throw new HeldError(
-        folder,
-        `the lock ${join(folder, name)} belongs to another user, so it is not known whether its process still runs; stop that process, or remove the file if there is none`,
+        directory,
+        `the lock ${join(directory, name)} belongs to another user, so it is not known whether its process still runs; stop that process, or remove the file if there is none`,
       );
-    if (answer === 'alive') throw new HeldError(folder);
-    if (own !== undefined) removeFile(join(folder, name));
+    if (answer === 'alive') throw new HeldError(directory);
+    if (own !== undefined) removeFile(join(directory, name));
   }
 }
 
 /** Another process holds the directory's lock, or it cannot be ruled out. */
 export class HeldError extends SynodError {
-  constructor(folder: string, message = `another process uses the data directory ${folder}; stop it first`) {
+  constructor(directory: string, message = `another process uses the data directory ${directory}; stop it first`) {
     super('FAILED_PRECONDITION', message);
   }
 }
@@ -148,7 +152,7 @@ export class HeldError extends SynodError {
  * Connects to a lock socket to see whether its owner is alive. Returns `dead` only if the kernel reports that nothing
  * listens there.
  */
-function knock(address: string): Promise<'alive' | 'dead' | 'forbidden'> {
+function probeOwner(address: string): Promise<'alive' | 'dead' | 'forbidden'> {
   return new Promise((done) => {
     const socket = net.connect(address);
     socket.once('connect', () => {

@@ -61,6 +61,6 @@ export function youngSpaceAdvice(limit = heapLimit(), total = getHeapStatistics(
  * Whether the stderr of an aborted process shows that it ran out of memory. The signal alone does not tell, because
  * LMDB also aborts on a damaged page.
  */
-export function blamesMemory(said: string): boolean {
-  return /out of memory|\bOOM\b|bad_alloc|allocation failed|cannot allocate memory/i.test(said);
+export function blamesMemory(stderr: string): boolean {
+  return /out of memory|\bOOM\b|bad_alloc|allocation failed|cannot allocate memory/i.test(stderr);
 }

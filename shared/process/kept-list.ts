@@ -16,12 +16,12 @@ export interface ListKind<Row> {
 }
 
 /** Returns the valid rows of a list, or none if its file does not exist. Throws if the file cannot be read. */
-export function readList<Row>(folder: string, { file, isRow }: ListKind<Row>): Row[] {
-  const path = join(folder, file);
+export function readList<Row>(directory: string, { file, isRow }: ListKind<Row>): Row[] {
+  const path = join(directory, file);
   return isThere(path) ? (JSON.parse(readFileSync(path, 'utf8')) as unknown[]).filter(isRow) : [];
 }
 
-export class KeptList<Row> {
+export class PersistentList<Row> {
   readonly #file: string | undefined;
   readonly #what: string;
   readonly #log: Log;
@@ -31,12 +31,12 @@ export class KeptList<Row> {
   #isClosed = false;
 
   /** The caller must hold the directory's lock. Without a directory, the list exists only in memory. */
-  constructor(folder: string | undefined, kind: ListKind<Row>, log: Log) {
-    this.#file = folder === undefined ? undefined : join(folder, kind.file);
+  constructor(directory: string | undefined, kind: ListKind<Row>, log: Log) {
+    this.#file = directory === undefined ? undefined : join(directory, kind.file);
     this.#what = kind.what;
     this.#log = log;
     try {
-      if (folder !== undefined) this.#rows = readList(folder, kind);
+      if (directory !== undefined) this.#rows = readList(directory, kind);
     } catch (error) {
       log.warn({ file: this.#file, error: messageOf(error) }, `${kind.what} cannot be read`);
     }

@@ -41,14 +41,18 @@ export function bodyOf({ status, body }: Answer): unknown {
   throw new Error(`the API server answers ${String(status)}: ${why}`);
 }
 
-export async function ofAccount(file: 'token' | 'namespace' | 'ca.crt'): Promise<string> {
+export async function readAccountFile(file: 'token' | 'namespace' | 'ca.crt'): Promise<string> {
   return (await readFile(`${ACCOUNT}/${file}`, 'utf8')).trim();
 }
 
-export function apiOf(env: Readonly<Record<string, string | undefined>>): Api {
+export function createApi(env: Readonly<Record<string, string | undefined>>): Api {
   return async (method, path, body) => {
     // Read the files for every request, because the kubelet rotates the token.
-    const [token, namespace, ca] = await Promise.all([ofAccount('token'), ofAccount('namespace'), ofAccount('ca.crt')]);
+    const [token, namespace, ca] = await Promise.all([
+      readAccountFile('token'),
+      readAccountFile('namespace'),
+      readAccountFile('ca.crt'),
+    ]);
     const sent = body === undefined ? '' : JSON.stringify(body);
     const options = {
       host: env['KUBERNETES_SERVICE_HOST'],
@@ -70,14 +74,14 @@ export function apiOf(env: Readonly<Record<string, string | undefined>>): Api {
     const response = await new Promise<IncomingMessage>((resolve, reject) => {
       request(options, resolve).on('error', reject).end(sent);
     });
-    return answerOf(response.statusCode, await text(response));
+    return parseAnswer(response.statusCode, await text(response));
   };
 }
 
 /**
  * Parses a JSON response. Throws for plain text or HTML, which an overloaded API server or a load balancer may return.
  */
-function answerOf(status: number | undefined, body: string): Answer {
+function parseAnswer(status: number | undefined, body: string): Answer {
   try {
     return { status, body: JSON.parse(body) };
   } catch {

@@ -207,13 +207,13 @@ export function exitProcess(code: number): never {
   // This listener is added last, so it runs after the one that flushes the log.
   process.once('exit', () => {
     process.exitCode = code;
-    killIfHeldUp(code);
+    killIfLookupHangs(code);
   });
   try {
     return process.exit(code);
   } catch {
     // An `exit` listener of a user's module threw. A second call of `process.exit` skips the listeners.
-    killIfHeldUp(code);
+    killIfLookupHangs(code);
     return process.exit(code);
   }
 }
@@ -223,7 +223,7 @@ export function exitProcess(code: number): never {
  * only to `EXIT.failed`. The other exit codes carry information that a signal would lose, so they wait for the lookup
  * to time out.
  */
-function killIfHeldUp(code: number): void {
+function killIfLookupHangs(code: number): void {
   if (code !== EXIT.failed || !hasLookupOlderThan(DEFAULT_TIMING.tickMs)) return;
   // The kernel ignores a SIGKILL that process 1 of a container sends to itself.
   if (process.pid === 1) process.abort();

@@ -37,7 +37,7 @@ export function whyUnsafe(path: string, directory: Directory, around: Surroundin
   if ((mode & (GROUP_WRITES | ALL_WRITE)) !== 0)
     return (
       `can be written by its group or by everyone (mode ${(mode & 0o777).toString(8)}); ` +
-      `run: chmod go-w ${path}, or give a new folder inside it`
+      `run: chmod go-w ${path}, or give a new directory inside it`
     );
   return uid === user ? undefined : `belongs to user ${uid}, and this process runs as user ${user}`;
 }

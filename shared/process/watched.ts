@@ -24,7 +24,7 @@ export function watchFile(file: string, onGone: OnGone): () => void {
  */
 export function watchDisk(
   disk: Disk,
-  folder: string,
+  directory: string,
   ending: string,
   onGone: OnGone,
 ): { readonly disk: Disk; readonly unwatch: () => void } {
@@ -35,18 +35,18 @@ export function watchDisk(
     freeBytes: disk.freeBytes,
     async open(name, mode) {
       const file = await disk.open(name, mode);
-      const path = join(folder, name);
+      const path = join(directory, name);
       if (mode !== 'read') inodes.set(path, inodeOf(path));
       return file;
     },
     async rename(from, to) {
-      const inode = inodes.get(join(folder, from));
-      inodes.delete(join(folder, from));
+      const inode = inodes.get(join(directory, from));
+      inodes.delete(join(directory, from));
       await disk.rename(from, to);
-      inodes.set(join(folder, to), inode);
+      inodes.set(join(directory, to), inode);
     },
     remove(name) {
-      inodes.delete(join(folder, name));
+      inodes.delete(join(directory, name));
       return disk.remove(name);
     },
   };

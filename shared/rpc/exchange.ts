@@ -172,10 +172,10 @@ export abstract class Exchange {
     const { memory, timing } = this.resources;
     return new Promise((resolve, reject) => {
       const timer = setTimeout(() => {
-        giveUp();
+        cancelWait();
         reject(new SynodError('RESOURCE_EXHAUSTED', 'there is no memory for this request now'));
       }, timing.tickMs);
-      const giveUp = memory.requests.take(client, bytes, (permit) => {
+      const cancelWait = memory.requests.take(client, bytes, (permit) => {
         clearTimeout(timer);
         resolve(permit);
       });

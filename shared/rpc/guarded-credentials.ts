@@ -117,12 +117,12 @@ const OUTLIVE_MS = 1_000;
  * account for. Requests advertise this, and a call fails if its response is compressed anyway.
  */
 function guardSession(session: ClientHttp2Session): void {
-  let isKept = false;
+  let hasCloseListener = false;
   const request = session.request.bind(session);
   session.request = (headers, options) => {
     // Add the listener only at the first request, because grpc-js removes all listeners when the session connects.
-    if (!isKept) outliveStreams(session);
-    isKept = true;
+    if (!hasCloseListener) outliveStreams(session);
+    hasCloseListener = true;
     const stream = request({ ...(headers as OutgoingHttpHeaders), 'grpc-accept-encoding': 'identity' }, options);
     // This listener runs before those of grpc-js, so grpc-js never sees the encoding and does not decompress.
     stream.once('response', (answer: IncomingHttpHeaders) => {

@@ -23,7 +23,7 @@ import { Exchange } from './exchange.ts';
 import type { Handler, Page, PageHeaders, Resources } from './exchange.ts';
 import { boundHandshakes } from './server/handshakes.ts';
 import { serverLimitsOf } from './server/limits.ts';
-import { patienceMs, Pulse } from './server/pulse.ts';
+import { patienceMs, Liveness } from './server/pulse.ts';
 import { peerOf } from './server/socket.ts';
 import { boundWrites } from './server/tls-writes.ts';
 
@@ -202,9 +202,9 @@ export class HttpServer {
    */
   #evictIfStalled(socket: Socket, response: ServerResponse): void {
     const { memory, timing } = this.#resources;
-    const pulse = new Pulse(socket, serverLimitsOf(timing), performance.now());
+    const pulse = new Liveness(socket, serverLimitsOf(timing), performance.now());
     const timer = setInterval(() => {
-      if (pulse.look(performance.now(), patienceMs(timing.stallMs, memory.answers.isFull, timing)) !== 'stalled')
+      if (pulse.check(performance.now(), patienceMs(timing.stallMs, memory.answers.isFull, timing)) !== 'stalled')
         return;
       this.#options.log.warn({ peer: peerOf(socket) }, 'a client of HTTP is evicted: it took nothing of its answer');
       pulse.cutOff();

@@ -30,7 +30,7 @@ const GET_CREDENTIAL =
  * Creates the role's `Membership`. `onRenewed` is called when new certificates have been loaded. Throws SynodError if
  * the settings or files are unusable.
  */
-export function membershipOf(
+export function createMembership(
   config: MembershipConfig,
   self: Header,
   metrics: Metrics,

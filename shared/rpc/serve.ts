@@ -24,7 +24,7 @@ import { SynodError } from '../base/errors.ts';
  * Calls that are still running this long before the grace period ends are failed, so that their status can still be
  * sent.
  */
-const LAST_WORDS_MS = 100;
+const FINAL_STATUS_MS = 100;
 /** A client connection without calls for this many milliseconds is closed. */
 const IDLE_MS_MAX = 300_000;
 
@@ -113,7 +113,7 @@ export async function serve(options: ServeOptions): Promise<RunningServer> {
   const { memory, timing } = admission;
   const pages = handler && new HttpServer({ log, memory, timing, routes: {}, otherwise: handler });
   const http = pages && { onHttp1: pages.take.bind(pages), onHttp2: handler };
-  const server = serverOf(options, ageMsMax, {
+  const server = createGrpcServer(options, ageMsMax, {
     routes,
     admission,
     tenant: options.tenant,
@@ -140,7 +140,7 @@ export async function serve(options: ServeOptions): Promise<RunningServer> {
       () => {
         guard.cutOff();
       },
-      Math.max(0, graceMs - LAST_WORDS_MS),
+      Math.max(0, graceMs - FINAL_STATUS_MS),
     );
     pages?.drain();
     await server.close(graceMs);
@@ -173,7 +173,7 @@ export async function serve(options: ServeOptions): Promise<RunningServer> {
   };
 }
 
-function serverOf(options: ServeOptions, ageMsMax: number, parts: GrpcServerOptions): GrpcServer {
+function createGrpcServer(options: ServeOptions, ageMsMax: number, parts: GrpcServerOptions): GrpcServer {
   const { secured, members, log, limits = {}, toStatus = statusOf } = options;
   const overloaded = new SynodError(
     'RESOURCE_EXHAUSTED',

@@ -17,7 +17,7 @@ import { securePrivately } from './tls/tenants.ts';
 import type { PrivateStore } from './tls/tenants.ts';
 
 /** A learner's settings for the ports of its stores. Other roles have none of them. */
-export interface StoreDoorsConfig extends StoreTlsConfig {
+export interface StoreListenersConfig extends StoreTlsConfig {
   readonly 'etcd.listen'?: readonly ListenUrl[] | undefined;
   readonly 'etcd.metrics.listen'?: readonly ListenUrl[] | undefined;
   readonly 'etcd.insecure'?: boolean;
@@ -25,14 +25,14 @@ export interface StoreDoorsConfig extends StoreTlsConfig {
   readonly 'etcd.ciphers'?: string | undefined;
 }
 
-export interface Door {
+export interface StoreListener {
   readonly port: ServedPort;
   /** Throws PERMISSION_DENIED if the caller may not make this call. */
   readonly admit: (call: CallHead, rights: Rights) => Caller | undefined;
 }
 
-export class StoreDoors {
-  readonly #config: StoreDoorsConfig;
+export class StoreListeners {
+  readonly #config: StoreListenersConfig;
   readonly #membership: Membership;
   /**
    * The certificates from `etcd.cert`. If undefined, stores present the learner's certificate and accept the cluster's
@@ -44,12 +44,12 @@ export class StoreDoors {
    * `onRenewed` is called when new certificates have been loaded. Throws SynodError if the settings or files are
    * unusable.
    */
-  constructor(config: StoreDoorsConfig, membership: Membership, log: Log, onRenewed: () => void) {
+  constructor(config: StoreListenersConfig, membership: Membership, log: Log, onRenewed: () => void) {
     this.#config = config;
     this.#membership = membership;
     for (const name of ['etcd.listen', 'etcd.metrics.listen'] as const)
       for (const at of config[name] ?? []) this.#check(name, at);
-    this.#requireMeant();
+    this.#rejectAccidentalPlaintext();
     this.#own =
       config['etcd.cert'] === undefined
         ? undefined
@@ -66,7 +66,7 @@ export class StoreDoors {
    * Returns the port options and the authorization check for one address. Throws FAILED_PRECONDITION for a private
    * store at an address without TLS.
    */
-  at(listen: ListenUrl, store?: PrivateStore): Door {
+  at(listen: ListenUrl, store?: PrivateStore): StoreListener {
     const address = hostPortText(listen);
     const isPlain = this.schemeAt(listen) === 'http';
     if (isPlain && store !== undefined)
@@ -76,9 +76,9 @@ export class StoreDoors {
       );
     if (isPlain && this.#hasMemberTls)
       return { port: { address }, admit: ({ path }, rights) => requireRight(ANONYMOUS, path, rights) };
-    const keeper = isPlain ? this.#membership : (this.#own ?? this.#membership);
-    const [port = { address }] = keeper.ports(listen);
-    const admit: Door['admit'] = (call, rights) => keeper.admit(call, rights);
+    const authenticator = isPlain ? this.#membership : (this.#own ?? this.#membership);
+    const [port = { address }] = authenticator.ports(listen);
+    const admit: StoreListener['admit'] = (call, rights) => authenticator.admit(call, rights);
     if (port.secured === undefined) return { port, admit };
     const [{ identities }, own] = [
       this.#membership,
@@ -106,14 +106,14 @@ export class StoreDoors {
    * An operator may set `etcd.insecure` just to serve metrics over HTTP. Refuse to start if that would also turn off
    * TLS on a store's port.
    */
-  #requireMeant(): void {
+  #rejectAccidentalPlaintext(): void {
     const { 'etcd.listen': stores = [], 'etcd.metrics.listen': pages = [] } = this.#config;
     const isOpen = (at: ListenUrl): boolean => this.schemeAt(at) === 'http' && !isLoopback(at.host);
-    const unsaid = stores.find((at) => at.scheme === undefined && isOpen(at));
-    if (unsaid === undefined || !pages.some(isOpen)) return;
+    const withoutScheme = stores.find((at) => at.scheme === undefined && isOpen(at));
+    if (withoutScheme === undefined || !pages.some(isOpen)) return;
     throw new SynodError(
       'FAILED_PRECONDITION',
-      `etcd.listen has ${hostPortText(unsaid)}, which etcd.insecure opens to everybody, as it does etcd.metrics.listen: write https:// before it, or http:// if that is meant`,
+      `etcd.listen has ${hostPortText(withoutScheme)}, which etcd.insecure opens to everybody, as it does etcd.metrics.listen: write https:// before it, or http:// if that is meant`,
     );
   }
 

@@ -7,7 +7,7 @@ import { programFile } from '../../shared/process/package-files.ts';
 import { startCluster } from '../../services/local/cluster.ts';
 import type { Cluster, ClusterOptions, RoleCommand } from '../../services/local/cluster.ts';
 import { SynodError, messageOf } from '../../shared/base/errors.ts';
-import { makeFolder } from '../../shared/process/files.ts';
+import { makeDirectory } from '../../shared/process/files.ts';
 import { measureAgainst, measureTls } from './against.ts';
 import { measureBackup } from './backup.ts';
 import { casesOf, runCase, warmCluster } from './cases.ts';
@@ -59,7 +59,7 @@ async function main(): Promise<number> {
   if (['all', 'against', 'tls'].includes(options.what) && casesOf(options).length === 0 && !hasFailover)
     throw noCase(options.only);
   const when = new Date().toISOString().replaceAll(/[:.]/g, '-');
-  makeFolder(options.folder, 0o777);
+  makeDirectory(options.folder, 0o777);
   const folder = mkdtempSync(join(resolve(options.folder), 'bench-'));
   const abort = new AbortController();
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.on(signal, () => abort.abort());
@@ -151,7 +151,7 @@ function settingsFor({ what }: BenchOptions): Partial<ClusterOptions> {
 }
 
 function write(file: string, text: string): void {
-  makeFolder(dirname(file), 0o777);
+  makeDirectory(dirname(file), 0o777);
   writeFileSync(file, text);
 }
 

@@ -17,7 +17,7 @@ import type { Configuration } from '../../shared/membership/configuration.ts';
 import { ACCEPTORS_MAX, ACCEPTORS_MIN } from '../../shared/paxos/quorum/quorum.ts';
 import type { QuorumSystem } from '../../shared/paxos/quorum/quorum.ts';
 import { quorumSystem } from '../../shared/paxos/quorum/setting.ts';
-import { readFolder } from '../../shared/process/disk.ts';
+import { readDirectoryDisk } from '../../shared/process/disk.ts';
 import { Prng } from '../support/prng.ts';
 import { nameOf, PATIENCE_MS, pause, within } from './crew.ts';
 import type { Member } from './crew.ts';
@@ -96,7 +96,7 @@ export class Changes {
   async #closedJournals(): Promise<string[]> {
     const found: string[] = [];
     for (const member of this.members.filter(isAcceptor))
-      for (const number of await journalsOn(readFolder(member.data as string)))
+      for (const number of await journalsOn(readDirectoryDisk(member.data as string)))
         if (number < this.number) found.push(`${nameOf(member)} still has its journal of configuration ${number}`);
     return found;
   }

@@ -4,7 +4,7 @@ import { writeFileSync } from 'node:fs';
 import { cpus } from 'node:os';
 import { dirname, join } from 'node:path';
 import { SynodError, messageOf } from '../../shared/base/errors.ts';
-import { makeFolder } from '../../shared/process/files.ts';
+import { makeDirectory } from '../../shared/process/files.ts';
 import { plain } from '../linear/store/judge.ts';
 import type { Moment, Outcome } from './history.ts';
 import { hasOwnNetwork, inOwnNetwork, whyNoOwnNetwork } from './network.ts';
@@ -119,7 +119,7 @@ function kindsOf(moments: readonly Moment[]): ChaosResult['kinds'] {
 }
 
 function write(file: string, text: string): void {
-  makeFolder(dirname(file), 0o777);
+  makeDirectory(dirname(file), 0o777);
   writeFileSync(file, `${text}\n`);
 }
 

@@ -13,7 +13,7 @@ import { acceptorSettings } from '../../services/acceptor/config.ts';
 import { factsOf } from '../../shared/ops/cert/read.ts';
 import type { Facts } from '../../shared/ops/cert/read.ts';
 import { idFormOf } from '../../shared/ops/cert/provide.ts';
-import { serialLine, soundLines } from '../../shared/rpc/tls/revoked.ts';
+import { serialLine, validRevocations } from '../../shared/rpc/tls/revoked.ts';
 import { certifySite, chooseRecord } from '../../shared/ops/directory/site.ts';
 import { Secrets } from '../../services/cli/secrets.ts';
 import { learnerSettings } from '../../services/learner/config.ts';
@@ -297,7 +297,7 @@ rendering.each([
     for (const _ of [1, 2]) await certifySite(site, record, () => undefined);
     expect((await read()).map((text, at) => text === before[at])).toEqual([true, false, false, false]);
     const serials = before.slice(1).map((text) => serialLine(new X509Certificate(text).serialNumber));
-    for (const role of ROLES) expect(soundLines((await site.read(role))['ca.crt']!)).toEqual(serials);
+    for (const role of ROLES) expect(validRevocations((await site.read(role))['ca.crt']!)).toEqual(serials);
     expect(idFormOf(await site.read('operator'), 'restored')).toBe(`spiffe://${site.record!.cluster}/{role}/{id}`);
   });
 

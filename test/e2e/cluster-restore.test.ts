@@ -26,9 +26,9 @@ import { retention } from '../../shared/machine/retention.ts';
 import { stores } from '../../shared/machine/stores.ts';
 import { CLASSIC, type Ballot } from '../../shared/paxos/ballot.ts';
 import { NO_CHANGE } from '../../shared/membership/successor.ts';
-import { openFolder, readFolder } from '../../shared/process/disk.ts';
-import { lockFolder } from '../../shared/process/folder-lock.ts';
-import type { FolderLock } from '../../shared/process/folder-lock.ts';
+import { openDirectoryDisk, readDirectoryDisk } from '../../shared/process/disk.ts';
+import { lockDirectory } from '../../shared/process/folder-lock.ts';
+import type { DirectoryLock } from '../../shared/process/folder-lock.ts';
 import { openReplica, readReplica } from '../../shared/replica/lmdb/open.ts';
 import { WriteFailure } from '../../shared/replica/disk.ts';
 import { LmdbDisk } from '../../shared/replica/lmdb/disk.ts';
@@ -190,7 +190,7 @@ describe('what is wrong is said, and nothing is written', () => {
   );
 
   test('a learner that runs', async () => {
-    const lock = await lockFolder(source);
+    const lock = await lockDirectory(source);
     const ran = await restore(whole());
     expect([ran.code, ran.err]).toEqual([1, expect.stringContaining('another process uses the data directory')]);
     await lock.release();
@@ -213,7 +213,7 @@ describe('what is wrong is said, and nothing is written', () => {
     });
     expect([ran.code, ran.err]).toEqual([1, expect.stringContaining('is not empty')]);
     for (const id of [1, 2, 3])
-      expect(await readDiskIdentity(readFolder(join(into, `acceptor-${id}`)))).toMatchObject({
+      expect(await readDiskIdentity(readDirectoryDisk(join(into, `acceptor-${id}`)))).toMatchObject({
         cluster: 'new-cluster',
         id,
       });
@@ -222,10 +222,10 @@ describe('what is wrong is said, and nothing is written', () => {
 
   test('a target in which somebody starts while a person is asked; nothing of it is removed', async () => {
     const folder = join(into, 'acceptor-2');
-    let lock: FolderLock | undefined;
+    let lock: DirectoryLock | undefined;
     const ran = await restore(whole().slice(0, -1), 'new-cluster', async () => {
       mkdirSync(folder, { recursive: true, mode: 0o700 });
-      lock = await lockFolder(folder);
+      lock = await lockDirectory(folder);
     });
     expect([ran.code, ran.err]).toEqual([1, expect.stringContaining('another process uses the data directory')]);
     expect(readdirSync(folder).filter((name) => name.endsWith('.sock'))).toHaveLength(1);
@@ -301,7 +301,7 @@ describe('a restore', () => {
     // The ids are not such as npm start gives, so the record makes no claim that it could start this.
     expect(JSON.parse(readFileSync(join(into, 'init.json'), 'utf8'))).not.toHaveProperty('local');
     for (const id of [2, 5, 9]) {
-      const disk = readFolder(join(into, `acceptor-${id}`));
+      const disk = readDirectoryDisk(join(into, `acceptor-${id}`));
       expect(await readDiskIdentity(disk)).toMatchObject({ cluster: 'new-cluster', role: 'acceptor', id, begun: true });
       expect((await verifyJournal(disk)).verdict.kind).toBe('clean');
     }
@@ -315,7 +315,7 @@ describe('a restore', () => {
     });
     // R5: were the new acceptors wiped, it would know; of the old ones, of which one had a number too, it knows nothing.
     for (const id of [2, 5, 9]) {
-      const { start, roster } = await readRoster(readFolder(join(into, `acceptor-${id}`)));
+      const { start, roster } = await readRoster(readDirectoryDisk(join(into, `acceptor-${id}`)));
       expect(roster.kind).toBe('pending');
       expect(store.known.remembered(id)).toEqual({ start, draw: 0, position: 3 });
     }
@@ -362,7 +362,7 @@ describe('a restore', () => {
     }
     try {
       const args = [mounted, ...whole().slice(1)];
-      const lock = await lockFolder(source);
+      const lock = await lockDirectory(source);
       const refused = await restore(args);
       await lock.release();
       expect(refused.err).toContain('another process uses the data directory');
@@ -718,7 +718,7 @@ test('journal verify finds what a start refuses beside a sound journal', async (
   const cluster = await Cluster.formed();
   await cluster.replace(3);
   const state = { ...NO_CHANGE, history: cluster.own(1).history };
-  await writeConfigurations(await openFolder(join(into, 'acceptor-3')), state);
+  await writeConfigurations(await openDirectoryDisk(join(into, 'acceptor-3')), state);
   expect(await verified(3)).toEqual([0, expect.stringContaining('a start deletes it unread')]);
   // One copy is enough.
   expect(await verified(2)).toEqual([0, expect.stringContaining('verdict: clean')]);

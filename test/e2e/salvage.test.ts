@@ -13,7 +13,7 @@ import { open as openLmdb } from 'lmdb';
 import { run } from '../../services/cli/program.ts';
 import { appendCommands } from '../../services/cli/restore/revisions.ts';
 import { withSnapshot } from '../../services/cli/store/snapshot-file.ts';
-import { lockFolder } from '../../shared/process/folder-lock.ts';
+import { lockDirectory } from '../../shared/process/folder-lock.ts';
 import { keys, KINDS } from '../../shared/replica/keys.ts';
 import { openReplica } from '../../shared/replica/lmdb/open.ts';
 import { HEAD_KEY } from '../../shared/kv/head.ts';
@@ -239,7 +239,7 @@ test('a store that cannot be looked at is not called absent', async () => {
 });
 
 test('nothing is written while the learner runs, for another store, without its progress, or over a file', async () => {
-  const lock = await lockFolder(folder);
+  const lock = await lockDirectory(folder);
   expect((await salvage().finally(() => lock.release())).code).toBe(1);
   expect((await salvage('--store-number', '2')).said).toContain('The numbers of its other stores: 1');
   await write([[keys.progress(1), utf8('no checksum fits')]]);

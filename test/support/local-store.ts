@@ -2,7 +2,7 @@
 import { gateway } from '../../services/learner/etcd/grpc/gateway.ts';
 import { pagesOf } from '../../services/learner/etcd/grpc/pages.ts';
 import { storeServing } from '../../services/learner/etcd/grpc/services.ts';
-import { numberOf } from '../../shared/host/store-ids.ts';
+import { hashToId } from '../../shared/host/store-ids.ts';
 import type { ServedStore, StoreSettings } from '../../services/learner/etcd/served-store.ts';
 import type { StoreNode } from '../../services/learner/etcd/node.ts';
 import { Scheduler } from '../../shared/base/scheduler.ts';
@@ -44,7 +44,7 @@ export class LocalStore {
     const learner = await log.join(log.learners.length + 1);
     const { node } = learner;
     node.start();
-    const identity = { member: numberOf('member'), cluster: numberOf(`cluster ${++LocalStore.#started}`) };
+    const identity = { member: hashToId('member'), cluster: hashToId(`cluster ${++LocalStore.#started}`) };
     const served = servedStore(node, settings, identity, { deafness });
     const status = {
       defragment: () => Promise.resolve(),

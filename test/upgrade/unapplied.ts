@@ -5,7 +5,7 @@ import { dumpJournal } from '../../shared/journal/index.ts';
 import { decodeEntry } from '../../shared/machine/entry.ts';
 import { isStoreLog } from '../../shared/machine/stores.ts';
 import { formatBallot } from '../../shared/paxos/ballot.ts';
-import { readFolder } from '../../shared/process/disk.ts';
+import { readDirectoryDisk } from '../../shared/process/disk.ts';
 import { readReplica } from '../../shared/replica/lmdb/open.ts';
 import { UNSCANNED } from '../../shared/replica/lmdb/scannable.ts';
 import { decodeRecord } from '../../shared/wire/codec/record.ts';
@@ -32,7 +32,7 @@ export async function unappliedIn(data: string): Promise<Unapplied> {
   const acceptors = foldersOf('acceptor');
   const votes = new Map<string, Vote>();
   for (const acceptor of acceptors)
-    await dumpJournal(readFolder(acceptor), (item) => {
+    await dumpJournal(readDirectoryDisk(acceptor), (item) => {
       const record = item.kind === 'entry' ? decodeRecord(item.bytes) : undefined;
       if (record?.kind !== 'vote' || !isStoreLog(record.log)) return;
       for (const [at, value] of record.batch.values().entries()) {

@@ -87,7 +87,7 @@ export class ListedAcceptors {
       listed.trouble = undefined;
     } catch (error) {
       listed.trouble = messageOf(error);
-      peer.lookAgain(error);
+      peer.reconnectAfterFailure(error);
     }
   }
 }

@@ -42,7 +42,7 @@ export class ListedProposers {
     const member = new Member('proposer', proposer, address, this.#host);
     this.#asking.set(proposer, member);
     try {
-      const { role, id, incarnation } = readHeader((await member.asked().status(CALL_MS.status)).header);
+      const { role, id, incarnation } = readHeader((await member.statusSource().status(CALL_MS.status)).header);
       this.#starts.set(proposer, role === 'proposer' && id === proposer ? incarnation : undefined);
     } catch (error) {
       this.#host.log.debug(

@@ -120,10 +120,10 @@ async function call<Req, Res, T>(
 ): Promise<T> {
   try {
     const answer = read(await member.connection.unary(method, request, { timeoutMs }));
-    member.heard();
+    member.recordMessage();
     return answer;
   } catch (error) {
-    member.lookAgain(error);
+    member.reconnectAfterFailure(error);
     throw error;
   }
 }

@@ -14,12 +14,12 @@ import { ACCEPTORS_MIN, type QuorumSystem } from '../../../shared/paxos/quorum/q
 import { quorumSystem } from '../../../shared/paxos/quorum/setting.ts';
 import { newId, newIncarnation, realRandom, within } from '../../../shared/process/clock.ts';
 import { configurationId } from '../../../shared/host/configuration.ts';
-import { directoryOf } from '../../../shared/host/discovery/directory-of.ts';
-import { openFolder } from '../../../shared/process/disk.ts';
+import { createDirectory } from '../../../shared/host/discovery/directory-of.ts';
+import { openDirectoryDisk } from '../../../shared/process/disk.ts';
 import { Host } from '../../../shared/host/host.ts';
 import type { RolePages, RolePorts, RunningRole } from '../../../shared/host/host.ts';
 import { requireComplete } from '../../../shared/process/files.ts';
-import { lockFolder } from '../../../shared/process/folder-lock.ts';
+import { lockDirectory } from '../../../shared/process/folder-lock.ts';
 import { watchDisk } from '../../../shared/process/watched.ts';
 import type { Member } from '../../../shared/host/member.ts';
 import type { Disk } from '../../../shared/base/disk.ts';
@@ -94,8 +94,8 @@ export interface Data {
  */
 export async function openData(path: string, onLost: (reason: string) => void = () => undefined): Promise<Data> {
   requireComplete(path);
-  const folder = await openFolder(path);
-  const lock = await lockFolder(path, onLost);
+  const folder = await openDirectoryDisk(path);
+  const lock = await lockDirectory(path, onLost);
   const { disk, unwatch } = watchDisk(folder, path, '.seg', onLost);
   return {
     disk,
@@ -170,8 +170,8 @@ class AcceptorProcess implements RunningAcceptor {
     };
     this.#streams = streams;
     this.#named = {
-      proposer: config.proposers && directoryOf(config.proposers, 'proposer', config, ports.log),
-      learner: config.learners && directoryOf(config.learners, 'learner', config, ports.log),
+      proposer: config.proposers && createDirectory(config.proposers, 'proposer', config, ports.log),
+      learner: config.learners && createDirectory(config.learners, 'learner', config, ports.log),
     };
     this.#proposers = new ListedProposers((id) => this.#addresses('proposer').get(id), this.#host);
     this.sessions = new Sessions(streams, (owner) => this.#proposers.isAtAddress(owner));
@@ -451,7 +451,7 @@ class AcceptorProcess implements RunningAcceptor {
         disk: () => this.#diskTrouble ?? true,
         'event-loop': () => (eventLoop.lagMs < LAG_MS_MAX ? true : `${eventLoop.lagMs.toFixed(0)} ms late`),
       },
-      others: () => this.#others().map((peer) => peer.asked()),
+      others: () => this.#others().map((peer) => peer.statusSource()),
       reaches: (role, id) => {
         if (role === Role.ROLE_ACCEPTOR) return undefined;
         return this.#links().some((link) => link.role === role && link.id === id);

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { SynodError } from '../../../shared/base/errors.ts';
 import { isSignedBy } from '../../../shared/rpc/tls/chain.ts';
 import { idLine, serialLine } from '../../../shared/rpc/tls/revoked.ts';
-import { makeFolder } from '../../../shared/process/files.ts';
+import { makeDirectory } from '../../../shared/process/files.ts';
 import { writing } from '../../../shared/ops/cert/key-directory.ts';
 import type { KeyDirectory } from '../../../shared/ops/cert/key-directory.ts';
 import { AUTHORITY, holderFor, revoke, revokedLines } from '../../../shared/ops/cert/keys.ts';

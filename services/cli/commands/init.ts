@@ -13,7 +13,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { SynodError, messageOf } from '../../../shared/base/errors.ts';
 import { DEFAULT_TIMING } from '../../../shared/base/timing.ts';
 import type { TlsFiles } from '../../../shared/client/index.ts';
-import { apiOf, ofAccount } from '../../../shared/process/kubernetes.ts';
+import { createApi, readAccountFile } from '../../../shared/process/kubernetes.ts';
 import { initialise } from '../../../shared/ops/init.ts';
 import { showLine } from '../../../shared/ops/text.ts';
 import { UsageError } from '../../../shared/ops/usage.ts';
@@ -181,11 +181,11 @@ async function openSite(options: FlagsOf<typeof INIT_SYNTAX>, { env }: Io): Prom
     if (restored !== undefined) await adoptRestored(directory, restored, options);
     return directory;
   }
-  const namespace = await ofAccount('namespace').catch((error: unknown) => {
+  const namespace = await readAccountFile('namespace').catch((error: unknown) => {
     throw new SynodError('FAILED_PRECONDITION', `--secret is for a pod with a service account: ${messageOf(error)}`);
   });
   const acceptors = options.acceptors ?? env['SYNOD_ACCEPTORS'];
-  return Secrets.open({ ...common, api: apiOf(env), namespace, record: secret, acceptors });
+  return Secrets.open({ ...common, api: createApi(env), namespace, record: secret, acceptors });
 }
 
 async function waitForOperator(site: Site, say: (line: string) => void, signal: AbortSignal): Promise<Files> {

@@ -29,7 +29,7 @@ import type { DumpItem, JournalIdentity, JournalReport, DiskIdentity, Verdict } 
 import { provesTakingPart } from '../../../shared/paxos/acceptor/inheritance.ts';
 import { formatBallot } from '../../../shared/paxos/ballot.ts';
 import type { AcceptorRecord } from '../../../shared/paxos/messages.ts';
-import { readFolder } from '../../../shared/process/disk.ts';
+import { readDirectoryDisk } from '../../../shared/process/disk.ts';
 import type { ConfigurationState } from '../../../shared/membership/successor.ts';
 import type { Disk } from '../../../shared/base/disk.ts';
 import { decodeRecord } from '../../../shared/wire/codec/record.ts';
@@ -226,7 +226,7 @@ function open(directory: string): Disk {
       `${directory} is not a folder: give the data directory of an acceptor, such as data/acceptor-1`,
     );
   const inner = join(directory, 'journal');
-  return readFolder(existsSync(join(inner, 'identity.json')) ? inner : directory);
+  return readDirectoryDisk(existsSync(join(inner, 'identity.json')) ? inner : directory);
 }
 
 async function identityOnDisk(disk: Disk): Promise<JournalReport['identity']> {

@@ -32,10 +32,10 @@ import { NO_MEMBERS } from '../../../shared/membership/member-list.ts';
 import { NO_CHANGE } from '../../../shared/membership/successor.ts';
 import { newId } from '../../../shared/process/clock.ts';
 import { diskErrorText } from '../../../shared/process/disk-error.ts';
-import { openFolder } from '../../../shared/process/disk.ts';
-import { isIncomplete, makeFolder, replaceFile } from '../../../shared/process/files.ts';
-import { lockFolder } from '../../../shared/process/folder-lock.ts';
-import type { FolderLock } from '../../../shared/process/folder-lock.ts';
+import { openDirectoryDisk } from '../../../shared/process/disk.ts';
+import { isIncomplete, makeDirectory, replaceFile } from '../../../shared/process/files.ts';
+import { lockDirectory } from '../../../shared/process/folder-lock.ts';
+import type { DirectoryLock } from '../../../shared/process/folder-lock.ts';
 import { fillAndClose } from '../../../shared/replica/lmdb/fill.ts';
 import { isWriteFailure } from '../../../shared/replica/disk.ts';
 import { asLeftOut, openReplica } from '../../../shared/replica/lmdb/open.ts';
@@ -100,13 +100,13 @@ export async function writeCluster(
 ): Promise<void> {
   const members = memberDirectories(plan, learner);
   const directories = [...members.acceptors.values(), members.learner];
-  const locks: FolderLock[] = [];
+  const locks: DirectoryLock[] = [];
   let hasBegun = false;
   try {
-    makeFolder(plan.into);
+    makeDirectory(plan.into);
     for (const directory of directories) {
-      await openFolder(directory);
-      locks.push(await lockFolder(directory));
+      await openDirectoryDisk(directory);
+      locks.push(await lockDirectory(directory));
     }
     // Check again under the locks: files may have appeared while the user was answering the confirmation prompt.
     requireEmpty(plan, learner);
@@ -115,7 +115,7 @@ export async function writeCluster(
     for (const directory of directories) replaceFile(join(directory, INCOMPLETE), '');
     await writeAll(plan, fill, learner);
     for (const directory of directories) {
-      const disk = await openFolder(directory);
+      const disk = await openDirectoryDisk(directory);
       await disk.remove(INCOMPLETE);
       await disk.syncDirectory().finally(() => disk.close());
     }
@@ -156,7 +156,7 @@ async function writeAll(plan: Plan, fill: Fill, learner: number): Promise<void> 
     store.known.keepRoster(disks);
     for (const [id, directory] of directories.acceptors) {
       const owner = { cluster: plan.cluster, configuration: plan.configuration, role: 'acceptor', id };
-      const disk = await openFolder(directory);
+      const disk = await openDirectoryDisk(directory);
       const holder = { learner, disk: identity.disk };
       store.known.remember(
         id,

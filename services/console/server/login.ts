@@ -6,7 +6,7 @@ import { createHash, randomBytes, timingSafeEqual } from 'node:crypto';
 import type { IncomingMessage } from 'node:http';
 import { TLSSocket } from 'node:tls';
 import type { Identities } from '../../../shared/rpc/tls/identity.ts';
-import { knownAt } from '../../../shared/rpc/tls/membership.ts';
+import { identifyBySpiffeId } from '../../../shared/rpc/tls/membership.ts';
 import { STORE_USER_HEADER } from '../api/protocol.ts';
 import type { Right, StoreUser } from '../api/protocol.ts';
 import { Refusal } from './guard.ts';
@@ -69,7 +69,7 @@ export function parseStoreUser({ headers }: IncomingMessage): StoreUser | undefi
 }
 
 function certified(socket: TLSSocket, users: CertifiedUsers): { name: string; isOperator: boolean } {
-  const known = knownAt(socket, users.identities);
+  const known = identifyBySpiffeId(socket, users.identities);
   if ('unknown' in known) throw refusal(`the user is unknown: ${known.unknown}`);
   const { role, name } = known.caller;
   if (role === 'operator' || (role === 'reader' && users.admitsReaders))

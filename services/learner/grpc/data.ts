@@ -6,15 +6,15 @@ import { Shortage } from '../../../shared/base/shortage.ts';
 import { heapLimit } from '../../../shared/process/heap.ts';
 import type { RolePorts } from '../../../shared/host/host.ts';
 import { newId, realClock } from '../../../shared/process/clock.ts';
-import { openFolder } from '../../../shared/process/disk.ts';
+import { openDirectoryDisk } from '../../../shared/process/disk.ts';
 import { spaceText } from '../../../shared/process/disk-error.ts';
 import { DISPUTED } from '../../../shared/process/disputed.ts';
 import type { Disputed } from '../../../shared/process/disputed.ts';
-import { KeptList } from '../../../shared/process/kept-list.ts';
+import { PersistentList } from '../../../shared/process/kept-list.ts';
 import { requireComplete } from '../../../shared/process/files.ts';
-import { lockFolder } from '../../../shared/process/folder-lock.ts';
+import { lockDirectory } from '../../../shared/process/folder-lock.ts';
 import { watchFile } from '../../../shared/process/watched.ts';
-import type { FolderLock } from '../../../shared/process/folder-lock.ts';
+import type { DirectoryLock } from '../../../shared/process/folder-lock.ts';
 import { openReplica } from '../../../shared/replica/lmdb/open.ts';
 import type { MachineOf } from '../../../shared/machine/state-machine.ts';
 import type { RowDisk } from '../../../shared/replica/disk.ts';
@@ -37,15 +37,15 @@ interface Full {
 export class Data {
   readonly replica: Replica;
   readonly versions: KeptVersions;
-  readonly disputed: KeptList<Disputed>;
-  readonly #lock: FolderLock;
+  readonly disputed: PersistentList<Disputed>;
+  readonly #lock: DirectoryLock;
   readonly #file: string | undefined;
   readonly #full: Full;
   readonly #shortage: Shortage;
 
   private constructor(
     replica: Replica,
-    lock: FolderLock,
+    lock: DirectoryLock,
     file: string | undefined,
     full: Full,
     {
@@ -56,7 +56,7 @@ export class Data {
   ) {
     this.replica = replica;
     this.versions = versions;
-    this.disputed = new KeptList(folder, DISPUTED, log);
+    this.disputed = new PersistentList(folder, DISPUTED, log);
     this.#lock = lock;
     this.#file = file;
     this.#full = full;
@@ -82,11 +82,11 @@ export class Data {
       );
     }
     requireComplete(data);
-    await openFolder(data);
+    await openDirectoryDisk(data);
     const onGone = (reason: string): void => {
       onFatal(reason, undefined);
     };
-    const lock = await lockFolder(data, onGone);
+    const lock = await lockDirectory(data, onGone);
     const full: Full = { why: undefined };
     const onFull = (why: string | undefined): void => {
       full.why = why;

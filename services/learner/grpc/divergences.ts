@@ -8,7 +8,7 @@ import type { Divergence } from '../compare/agreement.ts';
 import type { LearnerNode } from '../node.ts';
 import type { ListedDirectory } from '../../../shared/host/discovery/listed-directory.ts';
 import type { Disputed } from '../../../shared/process/disputed.ts';
-import type { KeptList } from '../../../shared/process/kept-list.ts';
+import type { PersistentList } from '../../../shared/process/kept-list.ts';
 
 /**
  * Restores the persisted mismatches, without the digests of learners that have left the cluster. Call this before
@@ -16,7 +16,7 @@ import type { KeptList } from '../../../shared/process/kept-list.ts';
  */
 export function restoreDivergences(
   { comparison, replica }: LearnerNode,
-  kept: KeptList<Disputed>,
+  kept: PersistentList<Disputed>,
   learners: Pick<ListedDirectory, 'ids' | 'isComplete'>,
 ): void {
   const divergences = new Map<string, Divergence>();
@@ -37,7 +37,7 @@ export function restoreDivergences(
  */
 export function keepDivergences(
   { agreement, followed, ended, placement }: LearnerNode,
-  kept: KeptList<Disputed>,
+  kept: PersistentList<Disputed>,
 ): void {
   const open = new Map<string, Disputed>();
   for (const [log, slot] of kept.rows)

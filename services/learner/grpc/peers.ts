@@ -5,7 +5,7 @@ import { SynodError } from '../../../shared/base/errors.ts';
 import type { Comparisons } from '../compare/comparison.ts';
 import type { StateMachine } from '../../../shared/machine/state-machine.ts';
 import type { LearnerNode } from '../node.ts';
-import type { Asked } from '../../../shared/host/discovery/arrival.ts';
+import type { StatusSource } from '../../../shared/host/discovery/arrival.ts';
 import type { ListedDirectory } from '../../../shared/host/discovery/listed-directory.ts';
 import type { Channel } from '../../../shared/rpc/link/channel.ts';
 import { FOR_VALUES } from '../../../shared/rpc/tuning.ts';
@@ -136,8 +136,8 @@ export class Peers {
    * Returns the other known learners, for the check that they can reach this process. Undefined until DNS has been
    * queried.
    */
-  others(): Asked[] | undefined {
-    return this.#directory.isAsked ? this.links.map(({ member }) => member.asked()) : undefined;
+  others(): StatusSource[] | undefined {
+    return this.#directory.isAsked ? this.links.map(({ member }) => member.statusSource()) : undefined;
   }
 
   /** The learners from which logs can be copied: those that are connected, or all others if none is. */
@@ -176,7 +176,7 @@ export class Peers {
           stream.onCancelled(() => link.inbound--);
           stream.send({ welcome: writeHeader(this.#host.header), ...this.#introduction(), digests: [], learned: [] });
         }
-        from.member.heard();
+        from.member.recordMessage();
         // Drop the request if too many responses are unsent. The other learner repeats what gets no response.
         if (stream.unsentBytes >= QUEUE_BYTES) return;
         const answer = this.#node.comparison.answer(request);

@@ -5,7 +5,7 @@
 import { assert } from '../../../shared/base/assert.ts';
 import { messageOf, SynodError } from '../../../shared/base/errors.ts';
 import { parseReason } from '../../../shared/base/reasons.ts';
-import type { Asked } from '../../../shared/host/discovery/arrival.ts';
+import type { StatusSource } from '../../../shared/host/discovery/arrival.ts';
 import type { ListedDirectory } from '../../../shared/host/discovery/listed-directory.ts';
 import { Member } from '../../../shared/host/member.ts';
 import type { MemberPorts } from '../../../shared/host/member.ts';
@@ -84,8 +84,8 @@ export class ProposerLinks implements Proposers {
   /**
    * Returns the known proposers, for the check that they can reach this process. Undefined until DNS has been queried.
    */
-  others(): Asked[] | undefined {
-    return this.#directory.isAsked ? this.#proposers.map((proposer) => proposer.asked()) : undefined;
+  others(): StatusSource[] | undefined {
+    return this.#directory.isAsked ? this.#proposers.map((proposer) => proposer.statusSource()) : undefined;
   }
 
   /** Returns the state of each connection, for `Status.proposers`. */
@@ -116,7 +116,7 @@ export class ProposerLinks implements Proposers {
         for (const event of eventsOf(message)) listener(event);
       },
       onEnd: (error = new SynodError('UNAVAILABLE', `${proposer.address} ended the stream`, 'unknown')) => {
-        if (error.code !== 'CANCELLED') proposer.lookAgain(error);
+        if (error.code !== 'CANCELLED') proposer.reconnectAfterFailure(error);
         listener({ kind: 'broken', error });
       },
     });
@@ -200,7 +200,7 @@ export class ProposerLinks implements Proposers {
     const { clock } = this.#ports;
     const askedAt = clock.now();
     try {
-      await proposer.asked().status(ANSWER_MS);
+      await proposer.statusSource().status(ANSWER_MS);
       this.#refusals.delete(proposer);
     } catch (error) {
       if (error instanceof SynodError && REFUSED.has(error.code))
@@ -209,11 +209,11 @@ export class ProposerLinks implements Proposers {
         // Ignore this failure if the proposer has responded to a later request meanwhile.
         if ((proposer.heardMsAgo ?? Infinity) < clock.now() - askedAt) return;
         this.#unreachable.add(proposer);
-        proposer.lookAgain(error);
+        proposer.reconnectAfterFailure(error);
         return;
       }
     }
-    proposer.heard();
+    proposer.recordMessage();
     this.#unreachable.delete(proposer);
   }
 
@@ -244,7 +244,7 @@ export class ProposerLinks implements Proposers {
         return;
       } catch (error) {
         this.#at++;
-        proposer.lookAgain(error);
+        proposer.reconnectAfterFailure(error);
         this.#ports.log.debug(
           { log, proposer: proposer.address, error: messageOf(error) },
           'a proposer did not accept a request to complete slots',

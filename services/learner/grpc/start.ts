@@ -18,9 +18,9 @@ import { quorumSystem } from '../../../shared/paxos/quorum/setting.ts';
 import { newIncarnation, realRandom } from '../../../shared/process/clock.ts';
 import { isFixed } from '../../../shared/process/config/values.ts';
 import { configurationId } from '../../../shared/host/configuration.ts';
-import { directoryOf } from '../../../shared/host/discovery/directory-of.ts';
+import { createDirectory } from '../../../shared/host/discovery/directory-of.ts';
 import { ListedDirectory } from '../../../shared/host/discovery/listed-directory.ts';
-import { Hearsay } from '../../../shared/host/discovery/hearsay.ts';
+import { ConfigurationFinder } from '../../../shared/host/discovery/hearsay.ts';
 import { Host } from '../../../shared/host/host.ts';
 import type { RolePages, RolePorts, RunningRole } from '../../../shared/host/host.ts';
 import type { Member } from '../../../shared/host/member.ts';
@@ -142,7 +142,7 @@ class LearnerProcess implements RunningLearner {
     this.#ports = ports;
     this.#host = host;
     const listed = (role: 'proposer' | 'learner'): ListedDirectory =>
-      new ListedDirectory(role, directoryOf(config[`${role}s`], role, config, host.log), replica.known.members());
+      new ListedDirectory(role, createDirectory(config[`${role}s`], role, config, host.log), replica.known.members());
     this.#listed = { proposers: listed('proposer'), learners: listed('learner') };
     this.#proposers = new ProposerLinks(this.#listed.proposers, host);
     this.#acceptors = this.#makeAcceptors();
@@ -232,7 +232,7 @@ class LearnerProcess implements RunningLearner {
     this.#proposers.start();
     this.#node.start();
     await this.#stores.start(this.#config['etcd.listen']);
-    const hearsay = new Hearsay(host, this.#config.acceptors, (newest) => {
+    const hearsay = new ConfigurationFinder(host, this.#config.acceptors, (newest) => {
       this.#reconfigure(newest);
     });
     host.every(host.timing.tickMs, () => {

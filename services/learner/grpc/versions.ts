@@ -8,7 +8,7 @@ import { SynodError } from '../../../shared/base/errors.ts';
 import { STORE_MACHINE, STORE_VERSION } from '../../../shared/kv/command.ts';
 import { MACHINES } from '../../../shared/machine/machines.ts';
 import { ID_MAX } from '../../../shared/process/config/values.ts';
-import { KeptList } from '../../../shared/process/kept-list.ts';
+import { PersistentList } from '../../../shared/process/kept-list.ts';
 import type { Log } from '../../../shared/base/log.ts';
 import { oldestVersion } from '../compare/versions.ts';
 import type { VersionRecords } from '../compare/versions.ts';
@@ -21,7 +21,7 @@ const IN_USE = 0;
 type Row = readonly [learner: number, machine: string, version: number];
 
 export class KeptVersions implements VersionRecords {
-  readonly #list: KeptList<Row>;
+  readonly #list: PersistentList<Row>;
   /** The rows of `#list`, indexed by learner and machine. */
   readonly #versions = new Map<number, Map<string, number>>();
 
@@ -30,7 +30,7 @@ export class KeptVersions implements VersionRecords {
    * is persisted.
    */
   constructor(folder: string | undefined, log: Log) {
-    this.#list = new KeptList(folder, { file: FILE, what: 'the versions of other learners', isRow }, log);
+    this.#list = new PersistentList(folder, { file: FILE, what: 'the versions of other learners', isRow }, log);
     for (const [learner, machine, version] of this.#list.rows) this.#set(learner, machine, version);
   }
 

@@ -5,9 +5,9 @@ import { SynodError, messageOf } from '../../../shared/base/errors.ts';
 import { isProbeLog } from '../../../shared/base/limits.ts';
 import { REPLACE_DISK } from '../../../shared/membership/refusals.ts';
 import { newId } from '../../../shared/process/clock.ts';
-import { folderError } from '../../../shared/process/disk-error.ts';
-import { openFolder } from '../../../shared/process/disk.ts';
-import { lockFolder } from '../../../shared/process/folder-lock.ts';
+import { directoryError } from '../../../shared/process/disk-error.ts';
+import { openDirectoryDisk } from '../../../shared/process/disk.ts';
+import { lockDirectory } from '../../../shared/process/folder-lock.ts';
 import { USUAL } from '../../../shared/client/local-ports.ts';
 import { KEEP_FOLDERS } from '../../../shared/ops/diagnosis/render.ts';
 import { disposeOnce, Launcher } from '../launcher.ts';
@@ -57,8 +57,10 @@ export class Members {
     let members: Members | undefined;
     try {
       if (data !== undefined) {
-        await openFolder(data);
-        const lock = await lockFolder(data, (reason) => members?.fail(new SynodError('FAILED_PRECONDITION', reason)));
+        await openDirectoryDisk(data);
+        const lock = await lockDirectory(data, (reason) =>
+          members?.fail(new SynodError('FAILED_PRECONDITION', reason)),
+        );
         resources.defer(() => lock.release());
       }
       const record = provideRecord(data, options);
@@ -222,7 +224,7 @@ function readyOptions(readyMsMax: number): ReadyOptions {
 function explainFileError(error: unknown, data: string | undefined): unknown {
   const path = error instanceof SynodError ? undefined : (error as NodeJS.ErrnoException | undefined)?.path;
   if (data === undefined || path?.startsWith(data) !== true) return error;
-  return folderError(`the cluster cannot use its folder ${data}`, error, data);
+  return directoryError(`the cluster cannot use its folder ${data}`, error, data);
 }
 
 const MOVE_DIRECTORY =

@@ -12,7 +12,7 @@ import { encodeEntry } from '../../../shared/machine/entry.ts';
 import type { ProposerEvent } from '../../../shared/paxos/proposer/proposer.ts';
 import type { Configuration } from '../../../shared/membership/configuration.ts';
 import { groupOf, owns } from '../../../shared/membership/groups.ts';
-import type { Asked } from '../../../shared/host/discovery/arrival.ts';
+import type { StatusSource } from '../../../shared/host/discovery/arrival.ts';
 import { Member } from '../../../shared/host/member.ts';
 import type { MemberPorts } from '../../../shared/host/member.ts';
 import { hexOf, ID_BYTES } from '../../../shared/wire/codec/fields.ts';
@@ -166,8 +166,8 @@ export class LearnerLinks {
   }
 
   /** They send their commands here, so they should find this start. */
-  others(): Asked[] {
-    return this.#links.map(({ member }) => member.asked());
+  others(): StatusSource[] {
+    return this.#links.map(({ member }) => member.statusSource());
   }
 
   links(): Link[] {
@@ -210,13 +210,13 @@ export class LearnerLinks {
           // The address of a learner that is gone may be given to another one.
           if (header !== undefined && header.id !== member.id) {
             const wrong = member.wrongAddress({ role: 'learner', id: header.id });
-            member.fails(wrong);
-            member.lookAgain(wrong);
+            member.recordFailure(wrong);
+            member.reconnectAfterFailure(wrong);
             return;
           }
-          member.heard();
-          member.answered(askedAt);
-          member.works();
+          member.recordMessage();
+          member.recordRoundTrip(askedAt);
+          member.recordSuccess();
           if (process?.configuration !== undefined) this.#onConfiguration(process.configuration);
           link.status = {
             at: this.#ports.clock.now(),
@@ -228,8 +228,8 @@ export class LearnerLinks {
           };
         },
         (error: unknown) => {
-          if (error instanceof SynodError) member.fails(error);
-          member.lookAgain(error);
+          if (error instanceof SynodError) member.recordFailure(error);
+          member.reconnectAfterFailure(error);
         },
       )
       .finally(() => {
@@ -264,7 +264,7 @@ export class LearnerLinks {
           (value) => {
             cancelHedge();
             this.#first = Math.max(0, this.#links.indexOf(link));
-            link.member.heard();
+            link.member.recordMessage();
             resolve(value);
             abort.abort();
           },

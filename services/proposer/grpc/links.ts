@@ -1,7 +1,7 @@
 /** The connections of a proposer: to the acceptors, the other proposers and the learners. */
 import { addressesOf } from '../../../shared/membership/configuration.ts';
 import type { Configuration } from '../../../shared/membership/configuration.ts';
-import type { Asked } from '../../../shared/host/discovery/arrival.ts';
+import type { StatusSource } from '../../../shared/host/discovery/arrival.ts';
 import type { ListedDirectory } from '../../../shared/host/discovery/listed-directory.ts';
 import type { ClusterMembers } from '../../../shared/membership/member-list.ts';
 import { headerIn } from '../../../shared/wire/codec/header.ts';
@@ -85,7 +85,7 @@ export class Links {
   }
 
   /** The other proposers and the learners, which should find this start; undefined while a directory has not been read yet. */
-  others(): readonly Asked[] | undefined {
+  others(): readonly StatusSource[] | undefined {
     const { proposers, learners } = this.#directories;
     return proposers.isAsked && learners.isAsked ? [...this.peers.others(), ...this.learners.others()] : undefined;
   }

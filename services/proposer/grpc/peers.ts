@@ -5,7 +5,7 @@
  */
 import { SynodError } from '../../../shared/base/errors.ts';
 import type { Forward, PeerMessage } from '../../../shared/paxos/peers.ts';
-import type { Asked } from '../../../shared/host/discovery/arrival.ts';
+import type { StatusSource } from '../../../shared/host/discovery/arrival.ts';
 import { Member } from '../../../shared/host/member.ts';
 import type { MemberStream } from '../../../shared/host/member.ts';
 import { checkHeader } from '../../../shared/wire/codec/header.ts';
@@ -132,8 +132,8 @@ export class PeerLinks {
   }
 
   /** The other proposers, which should find this start. */
-  others(): Asked[] {
-    return [...this.#peers.values()].map(({ member }) => member.asked());
+  others(): StatusSource[] {
+    return [...this.#peers.values()].map(({ member }) => member.statusSource());
   }
 
   links(): Link[] {
@@ -184,7 +184,7 @@ export class PeerLinks {
     const start = this.#starts.get(id);
     if (start?.incarnation !== incarnation)
       throw new SynodError('ABORTED', `proposer ${id}: another start of it has connected`);
-    this.#peers.get(id)?.member.heard();
+    this.#peers.get(id)?.member.recordMessage();
     start.receivedAt = this.#ports.clock.now();
   }
 

@@ -12,9 +12,9 @@ import type { QuorumSystem } from '../../../shared/paxos/quorum/quorum.ts';
 import { quorumSystem } from '../../../shared/paxos/quorum/setting.ts';
 import { newId, newIncarnation, realRandom, within } from '../../../shared/process/clock.ts';
 import { configurationId } from '../../../shared/host/configuration.ts';
-import { directoryOf } from '../../../shared/host/discovery/directory-of.ts';
+import { createDirectory } from '../../../shared/host/discovery/directory-of.ts';
 import { ListedDirectory } from '../../../shared/host/discovery/listed-directory.ts';
-import { Hearsay } from '../../../shared/host/discovery/hearsay.ts';
+import { ConfigurationFinder } from '../../../shared/host/discovery/hearsay.ts';
 import { Host } from '../../../shared/host/host.ts';
 import type { RolePages, RolePorts, RunningRole } from '../../../shared/host/host.ts';
 import type { Queue } from '../../../shared/wire/gen/synod/v1/common.ts';
@@ -59,7 +59,7 @@ class ProposerProcess implements RunningProposer {
   readonly #config: ProposerConfig;
   readonly #metrics: ProposerMetrics;
   readonly #trace: ProposerTrace;
-  readonly #hearsay: Hearsay;
+  readonly #hearsay: ConfigurationFinder;
   #members = NO_MEMBERS;
   #isPreferred = false;
 
@@ -76,7 +76,7 @@ class ProposerProcess implements RunningProposer {
     this.#config = config;
     this.#metrics = metrics;
     this.#trace = new ProposerTrace(host.tracer, acceptorIds);
-    this.#hearsay = new Hearsay(host, acceptors, (newest) => {
+    this.#hearsay = new ConfigurationFinder(host, acceptors, (newest) => {
       this.#reconfigure(newest);
     });
     this.links = this.#makeLinks();
@@ -212,8 +212,8 @@ class ProposerProcess implements RunningProposer {
     return new Links(
       {
         acceptors: config.acceptors,
-        proposers: new ListedDirectory('proposer', directoryOf(config.proposers, 'proposer', config, host.log)),
-        learners: new ListedDirectory('learner', directoryOf(config.learners, 'learner', config, host.log)),
+        proposers: new ListedDirectory('proposer', createDirectory(config.proposers, 'proposer', config, host.log)),
+        learners: new ListedDirectory('learner', createDirectory(config.learners, 'learner', config, host.log)),
       },
       {
         header: host.header,

@@ -5,8 +5,8 @@ import { dirname, join, resolve } from 'node:path';
 import { diskErrorCode } from '../../base/disk.ts';
 import { SynodError } from '../../base/errors.ts';
 import { isSystemFile } from '../../base/system-files.ts';
-import { folderError } from '../../process/disk-error.ts';
-import { makeFolder, replaceFileWith, syncFolder } from '../../process/files.ts';
+import { directoryError } from '../../process/disk-error.ts';
+import { makeDirectory, replaceFileWith, syncDirectory } from '../../process/files.ts';
 import type { Content, StoredFile, Target } from './port.ts';
 
 const DRAFT = '.synod-draft.';
@@ -27,12 +27,12 @@ export function folderTarget(path: string): Target {
    */
   const failure = (what: string, error: unknown): unknown =>
     typeof error === 'object' && error !== null && 'syscall' in error
-      ? folderError(`cannot ${what}`, error, folder)
+      ? directoryError(`cannot ${what}`, error, folder)
       : error;
 
   /** Creates the directory, and removes the temporary files that a crash has left. */
   async function prepare(): Promise<void> {
-    for (const made of makeFolder(folder)) syncFolder(dirname(made));
+    for (const made of makeDirectory(folder)) syncDirectory(dirname(made));
     for (const name of await readdir(folder)) if (name.startsWith(DRAFT)) await rm(join(folder, name), { force: true });
   }
 

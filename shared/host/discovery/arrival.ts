@@ -23,7 +23,7 @@ import { DEFAULT_TIMING } from '../../base/timing.ts';
 import type { Timing } from '../../base/timing.ts';
 
 /** The fields of a member's `Status` response that discovery uses. */
-export interface Said {
+export interface MemberStatus {
   readonly header?: Header | undefined;
   readonly process:
     (Partial<Pick<Process, 'configuration' | 'failedChecks'>> & { readonly notReady: readonly string[] }) | undefined;
@@ -33,22 +33,22 @@ export interface Said {
   readonly speaks?: boolean;
   readonly links: readonly Pick<Link, 'role' | 'id' | 'connected' | 'heardMsAgo'>[];
   /** Only from a learner: its links to the proposers. */
-  readonly proposers?: Said['links'];
+  readonly proposers?: MemberStatus['links'];
 }
 
 /** Another member whose status can be requested. */
-export interface Asked {
+export interface StatusSource {
   readonly role: RoleName;
   readonly id: number;
   /** Calls the member's `Status` method. */
-  readonly status: (timeoutMs: number) => Promise<Said>;
+  readonly status: (timeoutMs: number) => Promise<MemberStatus>;
 }
 
 export interface ArrivalOptions {
   readonly role: RoleName;
   readonly id: number;
   /** Returns the members to poll, or undefined while DNS has not answered yet. */
-  readonly others: () => readonly Asked[] | undefined;
+  readonly others: () => readonly StatusSource[] | undefined;
   /** Whether this member is connected to the given one. Returns undefined if it does not know that member. */
   readonly reaches: (role: Role, id: number) => boolean | undefined;
   /** If true, reports of members that are not ready count too, and at least one member must respond. Default false. */
@@ -85,7 +85,7 @@ export class Arrival {
 
   /** Starts polling the other members. Polling ends for good once nothing is missing. */
   start(): void {
-    void this.#look();
+    void this.#poll();
   }
 
   stop(): void {
@@ -99,7 +99,7 @@ export class Arrival {
   }
 
   /** Polls the other members once, and schedules the next poll if something is still missing. Never rejects. */
-  async #look(): Promise<void> {
+  async #poll(): Promise<void> {
     const { clock, log } = this.#options;
     const before = this.#missing;
     this.#missing = await this.#findMissing();
@@ -112,17 +112,17 @@ export class Arrival {
     if (this.#missing !== before)
       log.info({ missing: this.#missing }, 'not ready yet: the others have not all found it');
     this.#cancel = clock.after(this.#timing.roundMs, () => {
-      void this.#look();
+      void this.#poll();
     });
   }
 
   async #findMissing(): Promise<string | undefined> {
     const { others, isPatient = false } = this.#options;
-    const asked = others();
-    if (asked === undefined) return 'it is not known yet who the others are, because DNS has not answered';
+    const sources = others();
+    if (sources === undefined) return 'it is not known yet who the others are, because DNS has not answered';
     const mayBePartitioned = this.#mayBePartitioned();
-    const answers = await Promise.all(asked.map((other) => this.#ask(other)));
-    this.#isAlone = asked.length > 0 && answers.every((answer) => answer === undefined);
+    const answers = await Promise.all(sources.map((other) => this.#ask(other)));
+    this.#isAlone = sources.length > 0 && answers.every((answer) => answer === undefined);
     if (this.#isAlone) return isPatient || mayBePartitioned ? 'none of the others answers' : undefined;
     return answers.flat().find((missing) => missing !== undefined);
   }
@@ -138,13 +138,13 @@ export class Arrival {
   }
 
   /** Returns what is missing according to the status of `other`, or undefined if `other` cannot be reached. */
-  async #ask(other: Asked): Promise<string[] | undefined> {
+  async #ask(other: StatusSource): Promise<string[] | undefined> {
     try {
-      const said = await other.status(this.#timing.callMs / 2);
+      const reported = await other.status(this.#timing.callMs / 2);
       // Another process may have taken over the member's old address. Treat that as no response.
-      const { header } = said;
+      const { header } = reported;
       if (header !== undefined && (ROLES[header.role] !== other.role || header.id !== other.id)) return undefined;
-      return this.#compare(other, said);
+      return this.#compare(other, reported);
     } catch (error) {
       const { code } = error as Partial<SynodError>;
       this.#options.log.debug(
@@ -155,12 +155,12 @@ export class Arrival {
     }
   }
 
-  #compare({ role, id }: Asked, said: Said): string[] {
+  #compare({ role, id }: StatusSource, reported: MemberStatus): string[] {
     const { clock, reaches, isPatient = false, ...self } = this.#options;
-    if (!isPatient && said.process?.notReady.length !== 0) return [];
+    if (!isPatient && reported.process?.notReady.length !== 0) return [];
     const who = `${role} ${id}`;
     const uptimeMs = clock.now() - this.#startedAt;
-    const { links, proposers = [] } = said;
+    const { links, proposers = [] } = reported;
     // Ignore the proposer links of a learner that reaches no proposer at all, as when a cluster starts. That learner
     // loses nothing if a rolling restart stops the next proposer.
     return [...links, ...(proposers.some(({ connected }) => connected) ? proposers : [])].flatMap((link) => {
@@ -168,8 +168,8 @@ export class Arrival {
         // Acceptors need their links to one another only while they start, so do not wait for such a link.
         if (role === 'acceptor') return [];
         // A message older than this process's uptime came from the previous process with this id.
-        const isHeard = link.connected && (link.heardMsAgo ?? 0) <= uptimeMs;
-        return isHeard ? [] : [`${who} does not reach this start yet, maybe because its old address is cached`];
+        const isConnected = link.connected && (link.heardMsAgo ?? 0) <= uptimeMs;
+        return isConnected ? [] : [`${who} does not reach this start yet, maybe because its old address is cached`];
       }
       // Compare links only with members of the same role, because other roles need different connections.
       if (role !== self.role || !link.connected || reaches(link.role, link.id) !== false) return [];

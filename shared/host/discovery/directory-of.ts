@@ -15,7 +15,7 @@ export interface DiscoveryConfig {
 }
 
 /** Creates the directory for a setting such as `--learners`. `role` names the role of the members in log lines. */
-export function directoryOf(list: MemberList, role: string, config: DiscoveryConfig, log: Log): Directory {
+export function createDirectory(list: MemberList, role: string, config: DiscoveryConfig, log: Log): Directory {
   if (isFixed(list)) return new FixedDirectory(list);
   return new DnsDirectory(list, role, {
     intervalMs: config['discovery.interval'],

@@ -39,7 +39,7 @@ export interface Directory {
 }
 
 /** The DNS records of one member. */
-export interface Named {
+export interface DnsMember {
   /** The member's host name. Its first label ends in the member's id, as in `synod-learner-3`. */
   readonly target: string;
   /** The member's addresses as `ip:port`. Empty if the host name has no address at present. */
@@ -54,7 +54,7 @@ export class NoAnswer extends SynodError {}
  * member.
  */
 export interface MemberLookup {
-  find(name: DnsName): Promise<readonly Named[]>;
+  find(name: DnsName): Promise<readonly DnsMember[]>;
 }
 
 export interface DiscoveryOptions {
@@ -109,7 +109,7 @@ const SILENCE = { responds: 0, listens: 1, absent: 2 } as const;
 type Silences = ReadonlyMap<string, number>;
 
 /** Maximum number of distinct warnings about DNS names. Each is remembered so that it is logged only once. */
-const SAID_MAX = 1_000;
+const WARNINGS_MAX = 1_000;
 
 export class DnsDirectory implements Directory {
   readonly isFixed = false;
@@ -122,12 +122,12 @@ export class DnsDirectory implements Directory {
    * that a DNS outage never makes a member disappear.
    */
   readonly #missedMax: number;
-  readonly #said = new Set<string>();
+  readonly #warnings = new Set<string>();
   #watcher: Watcher = { onMember: () => undefined, answers: () => false };
   #answers = 0;
   #isAsked = false;
   #trouble: string | undefined = 'DNS was not asked yet';
-  #isLooking = false;
+  #isPolling = false;
   #isStopped = false;
   #stopTicks = (): void => undefined;
 
@@ -156,11 +156,11 @@ export class DnsDirectory implements Directory {
 
   watch(watcher: Watcher): void {
     this.#watcher = watcher;
-    const look = (): void => {
-      void this.look();
+    const poll = (): void => {
+      void this.poll();
     };
-    look();
-    this.#stopTicks = everyMs(this.#options.clock, this.#options.intervalMs, look);
+    poll();
+    this.#stopTicks = everyMs(this.#options.clock, this.#options.intervalMs, poll);
   }
 
   stop(): void {
@@ -169,18 +169,18 @@ export class DnsDirectory implements Directory {
   }
 
   /** Queries DNS once, unless a query is already in progress. Never rejects. */
-  async look(): Promise<void> {
-    if (this.#isLooking || this.#isStopped) return;
-    this.#isLooking = true;
+  async poll(): Promise<void> {
+    if (this.#isPolling || this.#isStopped) return;
+    this.#isPolling = true;
     try {
       const found = await this.#options.lookup.find(this.#name);
-      this.#hear(found, await this.#silentRivals(found));
+      this.#applyAnswer(found, await this.#probeDuplicates(found));
       this.#isAsked = true;
     } catch (error) {
       this.#setTrouble(messageOf(error));
       if (!(error instanceof NoAnswer)) this.#isAsked = true;
     } finally {
-      this.#isLooking = false;
+      this.#isPolling = false;
     }
   }
 
@@ -188,30 +188,30 @@ export class DnsDirectory implements Directory {
    * Probes host names that end in the same member id, if it is not yet clear which one is the member. Returns the
    * `SILENCE` value of each.
    */
-  async #silentRivals(found: readonly Named[]): Promise<Silences> {
+  async #probeDuplicates(found: readonly DnsMember[]): Promise<Silences> {
     const open = found.flatMap((each) => {
       const id = memberNumber(each.target);
       return id === undefined || this.#known.get(id)?.isGuess === false ? [] : { ...each, id };
     });
     const rivals = open.filter(({ id, target }) => open.some((other) => other.id === id && other.target !== target));
-    const silences = rivals.map(async ({ target, addresses }) => [target, await this.#silence(addresses[0])] as const);
+    const silences = rivals.map(async ({ target, addresses }) => [target, await this.#probe(addresses[0])] as const);
     return new Map(await Promise.all(silences));
   }
 
-  async #silence(address: string | undefined): Promise<number> {
+  async #probe(address: string | undefined): Promise<number> {
     if (address === undefined || !(await this.#options.listens(address))) return SILENCE.absent;
     return (await this.#options.responds(address)) ? SILENCE.responds : SILENCE.listens;
   }
 
-  #hear(found: readonly Named[], silent: Silences): void {
+  #applyAnswer(found: readonly DnsMember[], silent: Silences): void {
     if (this.#isStopped) return;
     const named = this.#byId(found, silent);
     if (named.size === 0) {
       this.#setTrouble('no name that DNS gives ends in a member’s number');
       return;
     }
-    for (const [id, { target, addresses }] of named) this.#meet(id, target, addresses);
-    const trouble = this.#unmet(named);
+    for (const [id, { target, addresses }] of named) this.#recordAddress(id, target, addresses);
+    const trouble = this.#describeMissing(named);
     this.#setTrouble(trouble);
     // While a listed member has no known address, the answer is incomplete and does not count towards `isSettled`.
     if (trouble === undefined) this.#answers++;
@@ -226,7 +226,7 @@ export class DnsDirectory implements Directory {
    * Records a new member or a new address. A name without an address, such as that of a pod being recreated, keeps its
    * old address.
    */
-  #meet(id: number, target: string, addresses: readonly string[]): void {
+  #recordAddress(id: number, target: string, addresses: readonly string[]): void {
     const before = this.#known.get(id);
     const [address] = addresses;
     if (address === undefined || (before !== undefined && addresses.includes(before.address))) return;
@@ -242,12 +242,12 @@ export class DnsDirectory implements Directory {
   }
 
   /** Explains why some members that DNS lists have no known address. Returns undefined if all have one. */
-  #unmet(named: ReadonlyMap<number, Named>): string | undefined {
-    const unmet = [...named].filter(([id]) => !this.#known.has(id)).map(([, { target }]) => target);
-    if (unmet.length === 0) return undefined;
+  #describeMissing(named: ReadonlyMap<number, DnsMember>): string | undefined {
+    const missing = [...named].filter(([id]) => !this.#known.has(id)).map(([, { target }]) => target);
+    if (missing.length === 0) return undefined;
     return this.#known.size >= MEMBERS_MAX
       ? `${String(MEMBERS_MAX)} members are known, and no more are taken`
-      : `DNS gives no address of ${unmet.slice(0, 3).join(', ')}${unmet.length > 3 ? ` and ${unmet.length - 3} more` : ''}`;
+      : `DNS gives no address of ${missing.slice(0, 3).join(', ')}${missing.length > 3 ? ` and ${missing.length - 3} more` : ''}`;
   }
 
   #forget(id: number, { address }: Member): void {
@@ -259,12 +259,12 @@ export class DnsDirectory implements Directory {
     this.#watcher.onMember(id, undefined);
   }
 
-  #byId(found: readonly Named[], silent: Silences): Map<number, Named> {
-    const named = new Map<number, Named>();
+  #byId(found: readonly DnsMember[], silent: Silences): Map<number, DnsMember> {
+    const named = new Map<number, DnsMember>();
     // If two host names end in the same id, prefer the one that responds, and then the one that is already known.
     const known = new Set([...this.#known.values()].map(({ target }) => target));
-    const isNew = ({ target }: Named): number => Number(!known.has(target));
-    const silence = ({ target }: Named): number => silent.get(target) ?? 0;
+    const isNew = ({ target }: DnsMember): number => Number(!known.has(target));
+    const silence = ({ target }: DnsMember): number => silent.get(target) ?? 0;
     const sorted = [...found].sort(
       (a, b) => silence(a) - silence(b) || isNew(a) - isNew(b) || (a.target < b.target ? -1 : 1),
     );
@@ -281,8 +281,8 @@ export class DnsDirectory implements Directory {
 
   #warn(target: string, why: string): void {
     const text = `${target} is no ${this.#role} and left out: ${why}`;
-    if (this.#said.has(text) || this.#said.size >= SAID_MAX) return;
-    this.#said.add(text);
+    if (this.#warnings.has(text) || this.#warnings.size >= WARNINGS_MAX) return;
+    this.#warnings.add(text);
     this.#options.log.warn({ name: dnsNameText(this.#name) }, text);
   }
 

@@ -11,7 +11,7 @@ import { MEMBERS_MAX } from '../../membership/member-list.ts';
 import { hostPortText } from '../../process/config/values.ts';
 import type { DnsName, HostPort } from '../../process/config/values.ts';
 import { NoAnswer } from './directory.ts';
-import type { MemberLookup, Named } from './directory.ts';
+import type { MemberLookup, DnsMember } from './directory.ts';
 
 export interface DnsLookupOptions {
   /** The DNS server to query. Default: the servers configured on this machine. */
@@ -52,22 +52,22 @@ export class DnsLookup implements MemberLookup {
   /** For each service, the fully qualified name that last had records. */
   readonly #found = new Map<string, string>();
   readonly #lookups = new Map<string, number>();
-  readonly #patientUntil: number;
+  readonly #retryUntil: number;
 
   constructor({ server, resolvConf, readAgain, patienceMs = 0 }: DnsLookupOptions = {}) {
-    this.#patientUntil = performance.now() + patienceMs;
+    this.#retryUntil = performance.now() + patienceMs;
     this.#server = server;
     this.#conf = resolvConf ?? (server === undefined ? systemConf() : '');
     this.#readAgain =
       readAgain ?? ((server ?? resolvConf) === undefined ? () => readFile(RESOLV_CONF, 'utf8') : undefined);
-    this.#resolver = resolverFor(server);
+    this.#resolver = createResolver(server);
   }
 
   /**
    * Returns the members that DNS lists. Rejects with UNAVAILABLE if there are none or too many, or if DNS does not
    * answer.
    */
-  async find(name: DnsName): Promise<readonly Named[]> {
+  async find(name: DnsName): Promise<readonly DnsMember[]> {
     const service = name.host.startsWith('_') ? name.host : `_${name.service}._tcp.${name.host}`;
     const records = await this.#records(service).catch((error: unknown) => {
       void this.#reread();
@@ -98,7 +98,7 @@ export class DnsLookup implements MemberLookup {
     // An empty result means that the file could not be read, so keep the current settings.
     if (conf === this.#conf || conf === '') return;
     this.#conf = conf;
-    this.#resolver = resolverFor(this.#server);
+    this.#resolver = createResolver(this.#server);
     const search = readSearch(conf);
     for (const [service, name] of this.#found)
       if (!fullNames(service, search).includes(name)) this.#found.delete(service);
@@ -118,7 +118,7 @@ export class DnsLookup implements MemberLookup {
       const isUnlikely = name === service && name !== found && isShort(service) && names.length > 1;
       const query = (): Promise<SrvRecord[]> => this.#resolver.resolveSrv(name);
       try {
-        const records = await (isUnlikely ? query() : this.#patiently(query));
+        const records = await (isUnlikely ? query() : this.#retryOnTimeout(query));
         if (records.length > 0) {
           this.#found.set(service, name);
           return records;
@@ -149,12 +149,12 @@ export class DnsLookup implements MemberLookup {
     return [found, ...names.filter((each) => each !== found)];
   }
 
-  async #patiently<T>(query: () => Promise<T>): Promise<T> {
+  async #retryOnTimeout<T>(query: () => Promise<T>): Promise<T> {
     for (;;)
       try {
         return await query();
       } catch (error) {
-        if (codeOf(error) !== 'ETIMEOUT' || performance.now() >= this.#patientUntil) throw error;
+        if (codeOf(error) !== 'ETIMEOUT' || performance.now() >= this.#retryUntil) throw error;
       }
   }
 
@@ -168,7 +168,7 @@ export class DnsLookup implements MemberLookup {
       [6, '[', ']'],
     ] as const)
       try {
-        const found = await this.#patiently(() =>
+        const found = await this.#retryOnTimeout(() =>
           family === 4 ? this.#resolver.resolve4(target) : this.#resolver.resolve6(target),
         );
         if (found.length > 0) return found.sort().map((ip) => `${open}${ip}${close}:${port}`);
@@ -180,7 +180,7 @@ export class DnsLookup implements MemberLookup {
   }
 }
 
-function resolverFor(server: HostPort | undefined): Resolver {
+function createResolver(server: HostPort | undefined): Resolver {
   const resolver = new Resolver({ timeout: TIMEOUT_MS, tries: TRIES });
   if (server !== undefined) resolver.setServers([hostPortText(server)]);
   return resolver;

@@ -9,14 +9,14 @@ import type { Configuration } from '../../membership/configuration.ts';
 import { readConfiguration } from '../../wire/codec/configuration.ts';
 import { Member } from '../member.ts';
 import type { MemberPorts } from '../member.ts';
-import type { Asked } from './arrival.ts';
+import type { StatusSource } from './arrival.ts';
 
 /** The timeout of a `Status` call, in milliseconds. */
 const ANSWER_MS = 2_000;
 /** Maximum number of configurations that are checked at the same time. Each check opens its own connections. */
 const CHECKS_MAX = 4;
 
-export class Hearsay {
+export class ConfigurationFinder {
   readonly #host: MemberPorts;
   readonly #listed: ReadonlyMap<number, string>;
   readonly #onConfirmed: (newest: Configuration) => void;
@@ -36,9 +36,9 @@ export class Hearsay {
   /**
    * Asks the learners for their configuration, and starts a check of each one that `isNewer` accepts. Never rejects.
    */
-  async ask(learners: readonly Asked[], isNewer: (told: Configuration) => boolean): Promise<void> {
+  async ask(learners: readonly StatusSource[], isNewer: (reported: Configuration) => boolean): Promise<void> {
     for (const named of await Promise.all(
-      learners.map((learner) => configurationOf(learner, ANSWER_MS, this.#onUnreachable)),
+      learners.map((learner) => fetchConfiguration(learner, ANSWER_MS, this.#onUnreachable)),
     ))
       if (named !== undefined && isNewer(named)) void this.check(named);
   }
@@ -47,16 +47,16 @@ export class Hearsay {
    * Asks the acceptors of a configuration which configuration they are in. Does nothing if this configuration, or too
    * many others, are already being checked.
    */
-  async check(told: Configuration): Promise<void> {
-    if (this.#checking.has(told.id) || this.#checking.size >= CHECKS_MAX) return;
-    this.#checking.add(told.id);
-    const asked = [...addressesOf(told, this.#listed)].map(async ([id, address]) => {
+  async check(reported: Configuration): Promise<void> {
+    if (this.#checking.has(reported.id) || this.#checking.size >= CHECKS_MAX) return;
+    this.#checking.add(reported.id);
+    const asked = [...addressesOf(reported, this.#listed)].map(async ([id, address]) => {
       const member = new Member('acceptor', id, address, this.#host);
-      const named = await configurationOf(member.asked(), ANSWER_MS, this.#onUnreachable);
+      const named = await fetchConfiguration(member.statusSource(), ANSWER_MS, this.#onUnreachable);
       member.close();
       if (named !== undefined) this.#onConfirmed(named);
     });
-    await Promise.all(asked).finally(() => this.#checking.delete(told.id));
+    await Promise.all(asked).finally(() => this.#checking.delete(reported.id));
   }
 
   readonly #onUnreachable = (facts: object): void => {
@@ -68,8 +68,8 @@ export class Hearsay {
  * Fetches the configuration from a member's status. Returns undefined if the member is still in the first configuration
  * or does not respond in time.
  */
-async function configurationOf(
-  { role, id, status }: Asked,
+async function fetchConfiguration(
+  { role, id, status }: StatusSource,
   ms: number,
   onUnreachable: (facts: object) => void,
 ): Promise<Configuration | undefined> {

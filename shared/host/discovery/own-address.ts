@@ -11,7 +11,7 @@ import type { Clock } from '../../base/clock.ts';
 import type { Log } from '../../base/log.ts';
 import { readHeader } from '../../wire/codec/header.ts';
 import type { Header } from '../../wire/codec/header.ts';
-import type { Said } from './arrival.ts';
+import type { MemberStatus } from './arrival.ts';
 import { DEFAULT_TIMING } from '../../base/timing.ts';
 import type { Timing } from '../../base/timing.ts';
 
@@ -20,7 +20,7 @@ export interface OwnAddressOptions {
   /** Returns the address that is currently listed for this member's id. */
   readonly address: () => string | undefined;
   /** Calls `Status` on whichever process is at `address`. */
-  readonly status: (address: string, timeoutMs: number) => Promise<Said>;
+  readonly status: (address: string, timeoutMs: number) => Promise<MemberStatus>;
   /** Ends this process. Called if another process with the same id runs at the listed address. */
   readonly refuse: (reason: string) => void;
   readonly clock: Clock;
@@ -44,7 +44,7 @@ export class OwnAddress {
    * do not let a process reach its own public address.
    */
   start(): void {
-    void this.#look();
+    void this.#poll();
   }
 
   stop(): void {
@@ -53,7 +53,7 @@ export class OwnAddress {
   }
 
   /** Checks the address once, and schedules another check if no process with this id responded. Never rejects. */
-  async #look(): Promise<void> {
+  async #poll(): Promise<void> {
     const { header, refuse, clock } = this.#options;
     const { role, id, incarnation } = header;
     const address = this.#options.address();

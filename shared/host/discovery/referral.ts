@@ -31,7 +31,7 @@ export class Referral {
    * Takes the current readiness, and calls `refer` if clients should move. Call this about once a second. Never
    * rejects.
    */
-  async look(isReady: boolean): Promise<void> {
+  async update(isReady: boolean): Promise<void> {
     const { clock, refer } = this.#options;
     const now = clock.now();
     if (!isReady && now < (this.#dueAt ?? Infinity)) return;
@@ -49,9 +49,9 @@ export class Referral {
    */
   async #isBetterElsewhere(): Promise<boolean> {
     const { role, others, timing = DEFAULT_TIMING } = this.#options;
-    const asked = (others() ?? []).filter((other) => other.role === role);
-    const answers = await Promise.allSettled(asked.map((other) => other.status(timing.callMs / 2)));
-    const said = answers.flatMap((answer) => (answer.status === 'fulfilled' ? [answer.value] : []));
-    return said.length === 0 ? asked.length > 0 : said.some(({ process }) => process?.notReady.length === 0);
+    const peers = (others() ?? []).filter((other) => other.role === role);
+    const answers = await Promise.allSettled(peers.map((other) => other.status(timing.callMs / 2)));
+    const statuses = answers.flatMap((answer) => (answer.status === 'fulfilled' ? [answer.value] : []));
+    return statuses.length === 0 ? peers.length > 0 : statuses.some(({ process }) => process?.notReady.length === 0);
   }
 }

@@ -11,7 +11,7 @@ import { boundsOf } from '../bounds.ts';
 import type { Bounds } from '../bounds.ts';
 import { Refusal } from '../errors.ts';
 import type { Steps } from '../steps.ts';
-import { deletionsOf } from './deletions.ts';
+import { measureDeletions } from './deletions.ts';
 import type { Extents } from './deletions.ts';
 import type { Head } from './head.ts';
 import { weightOf } from './long-keys.ts';
@@ -119,7 +119,7 @@ export class Answers {
     }
     const others = ops.filter(({ request }) => request?.$case !== 'requestDeleteRange');
     const size = yield* sizeOf(looked, head, others);
-    const { weight, bytes, extents } = yield* deletionsOf(rows, head, ops);
+    const { weight, bytes, extents } = yield* measureDeletions(rows, head, ops);
     const isLarge = weight > this.markAbove || size.bytes + bytes > BYTES_MAX;
     if (isLarge && hasManyMarks(head)) throw new Refusal('too many requests');
     this.take(isLarge ? size : { ...size, bytes: size.bytes + bytes, deleted: weight });

@@ -63,7 +63,7 @@ export function sweep(rows: WritableRows, head: Head, count: number): void {
     remove(rows, head, event);
     const newest = newestOf(rows, head, event.key);
     if (newest === undefined || !isSame(newest, event)) continue;
-    if (newest.isApart === true) rows.delete(rowKeys.deleted(event.key));
+    if (newest.isInDeletedRow === true) rows.delete(rowKeys.deleted(event.key));
     else for (const kind of ['key', 'gone'] as const) rows.delete(rowKeys[kind](event.key));
   }
   if (next === undefined) head.swept = compacted;

@@ -31,7 +31,7 @@ interface Deletions {
 }
 
 /** Measures the deletions among `ops`. Throws a Refusal if they exceed the limits. */
-export function* deletionsOf(rows: ReadableRows, head: Head, ops: readonly RequestOp[]): Steps<Deletions> {
+export function* measureDeletions(rows: ReadableRows, head: Head, ops: readonly RequestOp[]): Steps<Deletions> {
   const all: { readonly request: DeleteRangeRequest; readonly bounds: Bounds }[] = [];
   const puts: Uint8Array[] = [];
   for (const { request } of ops) {

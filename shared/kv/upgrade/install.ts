@@ -57,7 +57,7 @@ export function* install(all: WritableRows, head: Head, command: Install): Steps
   if (step === undefined) {
     discard(installs, head);
     save(all, installs);
-    return void goOn(head, head.revision, command);
+    return void skipRevisions(head, head.revision, command);
   }
   if (step.$case === 'publish' && installs.published?.id === Number(id)) return;
   const staged = installs.last === Number(id) ? installs.staged : undefined;
@@ -124,7 +124,7 @@ function* publish(
   head.hasLongKeys = staged.hasLongKeys;
   head.clock = Math.max(head.clock, staged.clock);
   head.stepMax = STEP_MS;
-  const revision = goOn(head, Math.max(Number(origin.revision), staged.revision), how);
+  const revision = skipRevisions(head, Math.max(Number(origin.revision), staged.revision), how);
   // The new state has no history to sweep.
   head.swept = head.compacted;
   head.sweepAt = { revision: head.compacted, sub: 0 };
@@ -135,7 +135,7 @@ function* publish(
  * Raises the revision and compacts, as the last step of every install and restore, so that watchers of earlier
  * revisions must list again. `skipRevisions` in `../first-revision.ts` explains the margin.
  */
-function goOn(head: Head, source: number, { unixMs }: Install): bigint {
+function skipRevisions(head: Head, source: number, { unixMs }: Install): bigint {
   // Skip at least two revisions. An up-to-date watch waits for the next one, and must get a compaction error for it.
   head.revision = Math.max(head.revision + 2, firstRevisionAfter(source, Number(unixMs)));
   compact(head, BigInt(head.revision));

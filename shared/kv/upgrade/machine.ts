@@ -130,8 +130,8 @@ interface State {
 
 function* perform(state: State, { request, user, authRevision, login }: Request): Steps<void> {
   const { rows, head, clock } = state;
-  const asker = { user, revision: Number(authRevision) };
-  const access = state.access?.isOf(asker) === true ? state.access : new Access(rows, asker, head);
+  const caller = { user, revision: Number(authRevision) };
+  const access = state.access?.isOf(caller) === true ? state.access : new Access(rows, caller, head);
   // Yield when the caller changes, because computing another user's permissions can be slow.
   if (user !== '' && state.access !== undefined && access !== state.access) yield;
   state.access = access;

@@ -38,7 +38,7 @@ export interface Page<T> {
 
 export interface Newest extends KeyState {
   /** Set if the state comes from a `deleted` row instead of a `key` row. */
-  readonly isApart?: true;
+  readonly isInDeletedRow?: true;
 }
 
 /** The rows from which a response is built, with optional hooks that enforce limits. */
@@ -71,7 +71,7 @@ export function newestOf(rows: ReadableRows, { deletedAt, swept }: Readable, key
   // Look for a `deleted` row only if one can exist. Commands up to version 8 must not read any additional row, because
   // their work count determines their results.
   const deleted = deletedAt < Math.max(1, swept) ? undefined : rows.get(rowKeys.deleted(key));
-  return deleted === undefined ? undefined : { ...readKey(deleted), isApart: true };
+  return deleted === undefined ? undefined : { ...readKey(deleted), isInDeletedRow: true };
 }
 
 export function eventAt(rows: ReadableRows, place: Place): Event | undefined {

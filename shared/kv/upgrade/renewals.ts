@@ -105,7 +105,7 @@ export function* deadlines(rows: ReadableRows): Steps<DeadlineOf> {
 
 /** Keeps the index of the queue from one command to the next. */
 export interface Cache {
-  kept?: Index;
+  index?: Index;
 }
 
 /** One command's access to the renewal queue. Call `open` before anything else, and `close` at the end. */
@@ -128,9 +128,9 @@ export class Renewals {
 
   *open(): Steps<void> {
     if (this.#index !== undefined) return;
-    const kept = this.#cache.kept;
-    const isCurrent = kept?.mayDiffer === false && kept.next === endsOf(this.#rows).next;
-    this.#cache.kept = this.#index = isCurrent ? kept : yield* readIndex(this.#rows);
+    const cached = this.#cache.index;
+    const isCurrent = cached?.mayDiffer === false && cached.next === endsOf(this.#rows).next;
+    this.#cache.index = this.#index = isCurrent ? cached : yield* readIndex(this.#rows);
   }
 
   get isOpen(): boolean {

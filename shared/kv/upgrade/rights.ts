@@ -34,7 +34,7 @@ interface Rights {
  * The caller of a request. `revision` is the auth revision at which the caller was authenticated, or 0 if it is
  * anonymous.
  */
-interface Asker {
+interface Caller {
   readonly user: string;
   readonly revision: number;
 }
@@ -99,7 +99,7 @@ function loginOf(rows: ReadableRows, name: string): Uint8Array | undefined {
 export class Access {
   readonly #rows: ReadableRows;
   readonly #rights: Rights;
-  readonly #asker: Asker;
+  readonly #caller: Caller;
   /** The ranges that the caller may read and write, computed on first use. */
   readonly #spans = new Map<Permission_Type, Spans>();
   /**
@@ -119,11 +119,11 @@ export class Access {
   #bytesSincePause = 0;
 
   /** `now` is the command's current head, which has not been written to the rows yet. */
-  constructor(rows: ReadableRows, asker: Asker, now: Readable) {
+  constructor(rows: ReadableRows, caller: Caller, now: Readable) {
     this.#now = now;
     this.#rows = rows;
     this.#rights = readRights(rows);
-    this.#asker = asker;
+    this.#caller = caller;
   }
 
   /**
@@ -135,8 +135,8 @@ export class Access {
   }
 
   /** Whether this object is for the same caller and auth revision, so that it can be reused. */
-  isOf({ user, revision }: Asker): boolean {
-    return this.#asker.user === user && this.#asker.revision === revision;
+  isOf({ user, revision }: Caller): boolean {
+    return this.#caller.user === user && this.#caller.revision === revision;
   }
 
   read(key: Uint8Array, rangeEnd: Uint8Array): void {
@@ -149,7 +149,7 @@ export class Access {
 
   /** Requires an authenticated user, with any permissions. */
   identify(): void {
-    if (this.#rights.isOn && this.#asker.revision === 0) throw new Refusal('user name is empty');
+    if (this.#rights.isOn && this.#caller.revision === 0) throw new Refusal('user name is empty');
   }
 
   /**
@@ -158,14 +158,14 @@ export class Access {
    */
   requireLogin(login: Uint8Array): void {
     if (!this.#rights.isOn) return;
-    const present = loginOf(this.#rows, this.#asker.user);
+    const present = loginOf(this.#rows, this.#caller.user);
     if (present === undefined || compareBytes(present, login) !== 0) throw new Refusal('revision of auth store is old');
   }
 
   /** Requires the role `root`. */
   manage(): void {
     if (!this.#rights.isOn) return;
-    const { user: name } = this.#asker;
+    const { user: name } = this.#caller;
     if (name === '') throw new Refusal('user name is empty');
     const user = userOf(this.#rows, name);
     if (user === undefined) throw new Refusal('user name not found');
@@ -217,7 +217,7 @@ export class Access {
   #isRoot(): boolean {
     // R11: read the row every time, because its counted work determines the command's results. Decode it only once,
     // because that can take 10 ms.
-    const row = this.#rows.get(rowKeys.user(this.#asker.user));
+    const row = this.#rows.get(rowKeys.user(this.#caller.user));
     this.#bytesSincePause += row?.length ?? 0;
     return (this.#hasRootRole ??= row !== undefined && User.decode(row).roles.includes(ROOT));
   }
@@ -257,7 +257,7 @@ export class Access {
   }
 
   #granted(type: Permission_Type): Spans {
-    const { user: name, revision } = this.#asker;
+    const { user: name, revision } = this.#caller;
     if (revision === 0) throw new Refusal('user name is empty');
     if (revision < this.#rights.revision) throw new Refusal('revision of auth store is old');
     const user = userOf(this.#rows, name);

@@ -61,7 +61,7 @@ export class Work {
   readonly #budget: Budget | undefined;
   readonly #accounts = new Map<number, Account>();
   #account: Account = { spare: Infinity, left: Infinity };
-  #mayPutOff = false;
+  #mayDefer = false;
 
   /** Without a budget, nothing is deferred. */
   constructor(rows: WritableRows, budget: Budget | undefined) {
@@ -83,7 +83,7 @@ export class Work {
     // A request's allowance pays off its caller's debt, but unused allowance is not carried over to later requests.
     account.spare = Math.min(account.spare, Math.max(0, account.left));
     account.left = Math.min(account.left, account.spare) + (costly ? 0 : allowanceOf(request));
-    this.#mayPutOff = !costly || at > 0;
+    this.#mayDefer = !costly || at > 0;
     return account.left >= 0;
   }
 
@@ -105,11 +105,11 @@ export class Work {
 
   /** Marks the current request as committed, so that it is not deferred even if it exceeds its budget. */
   commit(): void {
-    this.#mayPutOff = false;
+    this.#mayDefer = false;
   }
 
   #require(units: number): void {
-    if (this.#mayPutOff && this.#account.left < units) throw new Refusal('too many requests');
+    if (this.#mayDefer && this.#account.left < units) throw new Refusal('too many requests');
   }
 
   #counted(rows: WritableRows): WritableRows {

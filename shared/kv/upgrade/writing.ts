@@ -55,7 +55,8 @@ export class Writing {
     };
     this.#writeEvent(key, state, value, newest);
     this.rows.set(rowKeys.key(key), writeKey(state));
-    if (newest?.version === 0) this.rows.delete(newest.isApart === true ? rowKeys.deleted(key) : rowKeys.gone(key));
+    if (newest?.version === 0)
+      this.rows.delete(newest.isInDeletedRow === true ? rowKeys.deleted(key) : rowKeys.gone(key));
     if (before?.lease === lease) return;
     this.#detach(key, before);
     if (lease !== 0n) this.rows.set(rowKeys.attached(lease, key), PRESENT);

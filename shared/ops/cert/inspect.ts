@@ -8,7 +8,7 @@ import { basename, dirname, join } from 'node:path';
 import { messageOf } from '../../base/errors.ts';
 import { DAY_MS } from '../../base/timing.ts';
 import { isSignedBy, SOON_DAYS } from '../../rpc/tls/chain.ts';
-import { isRevoked, revokedIn, shownOf } from '../../rpc/tls/revoked.ts';
+import { isRevoked, revokedIn, certificateIds } from '../../rpc/tls/revoked.ts';
 import { certificatesIn, dayText, factsOf, pemIn, subjectText } from './read.ts';
 import type { Facts } from './read.ts';
 
@@ -50,7 +50,7 @@ export function inspect(file: string, now = new Date()): Report[] {
         ...timeWarnings(facts, now),
         ...(key?.fault === undefined ? [] : [key.fault]),
         ...(isForeign ? [`it is not signed by ${caFile}`] : []),
-        ...(isRevoked(revoked, shownOf(certificate)) ? [`it is revoked in ${caFile}`] : []),
+        ...(isRevoked(revoked, certificateIds(certificate)) ? [`it is revoked in ${caFile}`] : []),
       ],
     };
   });

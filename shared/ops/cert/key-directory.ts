@@ -5,7 +5,7 @@
 import { appendFileSync, existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { SynodError, messageOf } from '../../base/errors.ts';
-import { makeFolder, replaceFiles } from '../../process/files.ts';
+import { makeDirectory, replaceFiles } from '../../process/files.ts';
 import { AUTHORITY, parsePair } from './keys.ts';
 import type { Files, Holder, Keys } from './keys.ts';
 import { factsOf, pemIn } from './read.ts';
@@ -59,7 +59,7 @@ export class KeyDirectory implements Keys {
   write(name: string, files: Files): void {
     const dir = this.where(name);
     writing(dir, () => {
-      makeFolder(dir);
+      makeDirectory(dir);
       const drafts = Object.entries(files).map(([file, content]) => {
         const mode = file.endsWith('.crt') ? 0o644 : 0o600;
         return { path: join(dir, file), content, mode, inherits: true };

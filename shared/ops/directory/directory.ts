@@ -9,7 +9,7 @@ import { basename, dirname, join, resolve } from 'node:path';
 import { isDeepStrictEqual, parseEnv } from 'node:util';
 import { SynodError } from '../../base/errors.ts';
 import { ROLES } from '../../client/local-ports.ts';
-import { makeFolder, replaceFile } from '../../process/files.ts';
+import { makeDirectory, replaceFile } from '../../process/files.ts';
 import { isLoopback } from '../../rpc/loopback.ts';
 import { KeyDirectory, writing } from '../cert/key-directory.ts';
 import { AUTHORITY, PEOPLE, revokeCurrent } from '../cert/keys.ts';
@@ -122,7 +122,7 @@ export class ClusterDirectory extends KeyDirectory implements Site {
     if (!existsSync(this.where(name))) return;
     await revokeCurrent(this, name);
     writing(this.where('removed'), () => {
-      makeFolder(this.where('removed'));
+      makeDirectory(this.where('removed'));
       renameSync(this.where(name), join(this.where('removed'), `${name}-${randomBytes(4).toString('hex')}`));
     });
   }

@@ -25,7 +25,7 @@ export interface LoadOptions {
   readonly argv: readonly string[];
   readonly env: Readonly<Record<string, string | undefined>>;
   /** The base directory for relative paths in the settings. Default: the working directory. */
-  readonly folder?: string;
+  readonly directory?: string;
   /** Reads a file named by `--config`. Default: from the disk. */
   readonly readFile?: (path: string) => Uint8Array;
 }
@@ -63,8 +63,8 @@ export function loadConfig<S extends z.ZodObject>(schema: S, options: LoadOption
   const flags = readFlags(options.argv, keys, schema, faults);
   if (flags === 'help') return { kind: 'help', text: helpText(schema, options) };
 
-  const { folder } = options;
-  const pathOf = (text: string): string => (folder === undefined || text === '' ? text : resolve(folder, text));
+  const { directory: directory } = options;
+  const pathOf = (text: string): string => (directory === undefined || text === '' ? text : resolve(directory, text));
   const fileName = flags.get(CONFIG)?.text ?? options.env['SYNOD_CONFIG'];
   const inFile: string[] = [];
   const file = fileName === undefined ? new Map<string, Given>() : readYaml(pathOf(fileName), keys, options, inFile);
@@ -81,7 +81,7 @@ export function loadConfig<S extends z.ZodObject>(schema: S, options: LoadOption
       faults.push(`${found.from} begins with ~, which only a shell expands: write the whole path`);
   }
   const result = schema.safeParse(Object.fromEntries([...given].map(([key, { text }]) => [key, text])));
-  if (!result.success) faults.push(...result.error.issues.map((issue) => faultOf(issue, given, schema)));
+  if (!result.success) faults.push(...result.error.issues.map((issue) => formatIssue(issue, given, schema)));
   if (faults.length > 0 || !result.success) throw new ConfigError(options.name, faults);
   return {
     kind: 'config',
@@ -225,7 +225,7 @@ function isMap(value: unknown): value is Readonly<Record<string, unknown>> {
   return typeof value === 'object' && value !== null && !Array.isArray(value);
 }
 
-function faultOf(issue: z.core.$ZodIssue, given: ReadonlyMap<string, Given>, schema: z.ZodObject): string {
+function formatIssue(issue: z.core.$ZodIssue, given: ReadonlyMap<string, Given>, schema: z.ZodObject): string {
   const key = String(issue.path[0] ?? '');
   // An issue without a key concerns several settings, and its message already names them.
   if (key === '') return issue.message;

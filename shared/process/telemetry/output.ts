@@ -51,9 +51,9 @@ export class Output {
   #isEnding = false;
   #bytes = 0;
   /** The number of queued bytes that an asynchronous file write is writing now. */
-  #underWay = 0;
+  #bytesInFlight = 0;
   #dropped = 0;
-  #untold = 0;
+  #unreported = 0;
   readonly #backoff = new Backoff(backoffMsMin, backoffMsMax, realRandom);
   #timer: NodeJS.Timeout | undefined;
 
@@ -78,7 +78,7 @@ export class Output {
     }
     this.#waiting.push(bytes);
     this.#bytes += bytes.length;
-    if (this.#timer === undefined && this.#underWay === 0) this.#pour();
+    if (this.#timer === undefined && this.#bytesInFlight === 0) this.#flush();
   }
 
   /**
@@ -87,7 +87,7 @@ export class Output {
    */
   expectEnd(): void {
     this.#isEnding = true;
-    if (this.#options.file !== undefined && this.#timer === undefined && this.#underWay === 0) this.#pourLater();
+    if (this.#options.file !== undefined && this.#timer === undefined && this.#bytesInFlight === 0) this.#flushLater();
   }
 
   /**
@@ -100,29 +100,29 @@ export class Output {
     const began = now();
     // Wait for the write in progress, to keep the lines in order. It is never repeated, because the thread pool
     // completes it before the process ends.
-    while (this.#underWay > 0 && file?.isWritten() === false && now() < began + lastMs / 2) pause(1);
-    this.#wrote(this.#underWay);
-    this.#underWay = 0;
-    this.#pourUntil(began + lastMs / 2);
+    while (this.#bytesInFlight > 0 && file?.isWritten() === false && now() < began + lastMs / 2) pause(1);
+    this.#wrote(this.#bytesInFlight);
+    this.#bytesInFlight = 0;
+    this.#flushUntil(began + lastMs / 2);
     this.#keepLast();
-    this.#pourUntil(began + lastMs);
+    this.#flushUntil(began + lastMs);
   }
 
-  #pour(): void {
+  #flush(): void {
     this.#timer = undefined;
     const { file } = this.#options;
     if (file !== undefined && this.#bytes > 0) this.#begin(file);
-    else if (!this.#pourSome()) this.#pourLater();
-    else if (this.#untold > 0) {
-      const untold = this.#untold;
-      this.#untold = 0;
-      this.onDropped(untold);
+    else if (!this.#flushSome()) this.#flushLater();
+    else if (this.#unreported > 0) {
+      const unreported = this.#unreported;
+      this.#unreported = 0;
+      this.onDropped(unreported);
     }
   }
 
-  #pourLater(): void {
+  #flushLater(): void {
     this.#timer = setTimeout(() => {
-      this.#pour();
+      this.#flush();
     }, this.#backoff.next()).unref();
   }
 
@@ -132,24 +132,24 @@ export class Output {
    */
   #begin(file: OutputFile): void {
     const lines = this.#waiting.toArray();
-    this.#underWay = this.#bytes;
+    this.#bytesInFlight = this.#bytes;
     file.begin(Buffer.concat(this.#current === undefined ? lines : [this.#current, ...lines]), (written) => {
-      this.#underWay = 0;
+      this.#bytesInFlight = 0;
       this.#wrote(written);
-      if (written === 0) this.#pourLater();
-      else this.#pour();
+      if (written === 0) this.#flushLater();
+      else this.#flush();
     });
   }
 
-  #pourUntil(end: number): void {
-    while (!this.#pourSome() && this.#options.now() < end) this.#options.pause(backoffMsMin);
+  #flushUntil(end: number): void {
+    while (!this.#flushSome() && this.#options.now() < end) this.#options.pause(backoffMsMin);
   }
 
   /**
    * Writes lines until the output would block, and returns true if the queue is empty. Each line is a separate write,
    * so that short lines are not interleaved with those of other processes on the same pipe.
    */
-  #pourSome(): boolean {
+  #flushSome(): boolean {
     for (;;) {
       const line = (this.#current ??= this.#waiting.shift());
       if (line === undefined) return true;
@@ -193,7 +193,7 @@ export class Output {
 
   #drop(): void {
     this.#dropped++;
-    this.#untold++;
+    this.#unreported++;
   }
 }
 
@@ -202,12 +202,12 @@ function pause(ms: number): void {
   Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms);
 }
 
-const made = new Map<number, Output>();
+const outputsByFd = new Map<number, Output>();
 /**
  * The outputs that are regular files, by device and inode. If stdout and stderr go to the same file, they share a queue
  * to keep their lines in order.
  */
-const ofFiles = new Map<string, Output>();
+const outputsByFile = new Map<string, Output>();
 
 /** Returns the queue of this process's standard output. It is flushed at exit for up to a second. */
 export function standardOutput(): Output {
@@ -238,11 +238,11 @@ export function queueDirectWrites(): void {
 
 /** Lines of standard output that were dropped since the start. */
 export function linesDropped(): number {
-  return made.get(1)?.dropped ?? 0;
+  return outputsByFd.get(1)?.dropped ?? 0;
 }
 
 function outputOf(fd: number, stream: () => NodeJS.WriteStream): Output {
-  const known = made.get(fd);
+  const known = outputsByFd.get(fd);
   if (known !== undefined) return known;
   // Ignore errors such as EPIPE, so that a library's write to a closed pipe does not end the process.
   stream().on('error', () => undefined);
@@ -252,9 +252,9 @@ function outputOf(fd: number, stream: () => NodeJS.WriteStream): Output {
   const neverWait = (): unknown => handle?.setBlocking?.(false);
   neverWait();
   const name = `${stat.dev} ${stat.ino}`;
-  const same = ofFiles.get(name);
+  const same = outputsByFile.get(name);
   if (same !== undefined) {
-    made.set(fd, same);
+    outputsByFd.set(fd, same);
     return same;
   }
   const output = new Output({
@@ -266,8 +266,8 @@ function outputOf(fd: number, stream: () => NodeJS.WriteStream): Output {
       return writeSync(fd, bytes);
     },
   });
-  made.set(fd, output);
-  if (stat.isFile()) ofFiles.set(name, output);
+  outputsByFd.set(fd, output);
+  if (stat.isFile()) outputsByFile.set(name, output);
   process.once('exit', () => {
     output.finish();
   });

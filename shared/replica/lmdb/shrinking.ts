@@ -11,7 +11,7 @@ import { join } from 'node:path';
 import { compareBytes } from '../../base/batch.ts';
 import { after } from '../../base/bytes.ts';
 import type { Row } from '../../machine/state-machine.ts';
-import { isThere, syncFolder } from '../../process/files.ts';
+import { isThere, syncDirectory } from '../../process/files.ts';
 import type { Change } from '../disk.ts';
 import { DataFile, reasonOf } from './data-file.ts';
 import { checkLmdbFiles } from './files.ts';
@@ -124,7 +124,7 @@ export class Shrinking {
  */
 export function removeDraft(folder: string): void {
   if (!isThere(join(folder, DRAFT))) return;
-  syncFolder(folder);
+  syncDirectory(folder);
   rmSync(join(folder, DRAFT), { recursive: true });
 }
 

@@ -27,10 +27,10 @@ export class ClientCall implements RawCall, RawListener {
 
   write(message: Buffer, onSent: (bytes: number) => void): void {
     if (this.#listener === undefined) return;
-    let isTold = false;
+    let isReported = false;
     const sent = (): void => {
-      if (!isTold) onSent(message.length);
-      isTold = true;
+      if (!isReported) onSent(message.length);
+      isReported = true;
     };
     const { out } = this.#judged;
     const deliver = (): void => this.#call?.write(message, sent);
@@ -66,11 +66,11 @@ export class ClientCall implements RawCall, RawListener {
   // ──────────────────────────────────────────────────────────────────────────────────────────────────
 
   onHeaders(): void {
-    this.#hear(undefined, () => this.#listener?.onHeaders());
+    this.#receive(undefined, () => this.#listener?.onHeaders());
   }
 
   onMessage(message: Buffer): void {
-    this.#hear(message, () => {
+    this.#receive(message, () => {
       this.#listener?.onMessage(message);
       this.#readOn();
     });
@@ -78,10 +78,10 @@ export class ClientCall implements RawCall, RawListener {
   }
 
   onEnd(status: ReceivedStatus): void {
-    this.#hear(undefined, () => this.#end(status));
+    this.#receive(undefined, () => this.#end(status));
   }
 
-  #hear(message: Buffer | undefined, deliver: () => void): void {
+  #receive(message: Buffer | undefined, deliver: () => void): void {
     if (this.#listener !== undefined)
       this.#judged.in.send({ isMessage: message !== undefined, bytes: message?.length ?? 0, deliver });
   }

@@ -4,7 +4,7 @@
  */
 import type { Clock } from '../../base/clock.ts';
 import { Lane } from './lane.ts';
-import type { FaultTable, Peer, Way } from './table.ts';
+import type { FaultTable, Peer, Direction } from './table.ts';
 
 export interface CallPorts {
   readonly table: FaultTable;
@@ -31,18 +31,18 @@ export class JudgedCall {
   /** True once a loss has made the call due to end: at once for a cut, and after `ENDS_AFTER_MS` for a random drop. */
   #mayEnd = false;
   #cancelTimer = (): void => undefined;
-  #owed: (() => void) | undefined;
+  #notifyPeer: (() => void) | undefined;
   #closed = false;
 
   constructor(peer: Peer, ports: CallPorts, onEnd: () => void) {
     this.peer = peer;
     this.#ports = ports;
     this.#onEnd = onEnd;
-    const lane = (way: Way): Lane =>
+    const lane = (direction: Direction): Lane =>
       new Lane({
         ...ports,
         peer,
-        way,
+        direction,
         onLost: (cut) => {
           this.#onLost(cut);
         },
@@ -60,13 +60,13 @@ export class JudgedCall {
   }
 
   /** Ends the call on this side. `notifyPeer` is run as soon as no fault cuts off the peer. */
-  close(owed?: () => void): void {
+  close(notifyPeer?: () => void): void {
     this.#closed = true;
     this.#cancelTimer();
     this.in.close();
     this.out.close();
-    this.#owed = owed;
-    if (owed === undefined) this.#stopListening();
+    this.#notifyPeer = notifyPeer;
+    if (notifyPeer === undefined) this.#stopListening();
     else this.#review();
   }
 
@@ -87,8 +87,8 @@ export class JudgedCall {
     if (this.#closed) {
       if (isCut) return;
       this.#stopListening();
-      this.#owed?.();
-      this.#owed = undefined;
+      this.#notifyPeer?.();
+      this.#notifyPeer = undefined;
       return;
     }
     this.in.review();

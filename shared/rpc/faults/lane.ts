@@ -5,7 +5,7 @@
  * The protocol relies on streams being ordered and lossless.
  */
 import type { Clock } from '../../base/clock.ts';
-import type { FaultTable, Peer, Way } from './table.ts';
+import type { FaultTable, Peer, Direction } from './table.ts';
 
 export interface Item {
   readonly deliver: () => void;
@@ -21,7 +21,7 @@ export interface LanePorts {
   readonly table: FaultTable;
   readonly clock: Clock;
   readonly peer: Peer;
-  readonly way: Way;
+  readonly direction: Direction;
   /** Called when this lane drops its first item. `cut` is false if the loss was random. */
   readonly onLost: (cut: boolean) => void;
   readonly count: (what: 'dropped' | 'delayed') => void;
@@ -60,9 +60,9 @@ export class Lane {
 
   /** Delivers, delays or drops an item, according to the active faults. */
   send(item: Item): 'delivered' | 'held' | 'lost' {
-    const { table, peer, way, clock } = this.#ports;
+    const { table, peer, direction, clock } = this.#ports;
     if (this.#lost) return this.#lose(item, false);
-    const verdict = table.judge(peer, way);
+    const verdict = table.judge(peer, direction);
     if (verdict.kind === 'lose' && (verdict.cut || item.isMessage)) return this.#lose(item, verdict.cut);
     const ms = verdict.kind === 'hold' ? verdict.ms : 0;
     const last = this.#held[this.#held.length - 1];
@@ -80,8 +80,8 @@ export class Lane {
 
   /** Call this when the faults change. If no delay applies any more, all delayed items are released immediately. */
   review(): void {
-    const { table, peer, way } = this.#ports;
-    if (this.#held.length > 0 && !table.delays(peer, way)) this.#release(Infinity);
+    const { table, peer, direction } = this.#ports;
+    if (this.#held.length > 0 && !table.delays(peer, direction)) this.#release(Infinity);
   }
 
   /** Discards the delayed items. */
@@ -104,11 +104,11 @@ export class Lane {
 
   /** Delivers the items that are due by `until`. If a cut began while they were delayed, they are dropped instead. */
   #release(until: number): void {
-    const { table, peer, way } = this.#ports;
+    const { table, peer, direction } = this.#ports;
     for (let first = this.#held[0]; first !== undefined && first.at <= until; first = this.#held[0]) {
       this.#held.shift();
       this.#heldBytes -= first.item.bytes + ITEM_BYTES;
-      if (this.#lost || table.cuts(peer, way)) this.#lose(first.item, true);
+      if (this.#lost || table.cuts(peer, direction)) this.#lose(first.item, true);
       else first.item.deliver();
     }
     this.#cancelTimer?.();

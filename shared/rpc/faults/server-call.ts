@@ -51,7 +51,7 @@ class ServerCall implements ServedCall, CallListener {
   #early: Item[] = [];
   #isPaused = false;
   /** Incoming events that arrived while the handler had paused the call. */
-  #unheard: (() => void)[] = [];
+  #pendingEvents: (() => void)[] = [];
   #state: 'open' | 'ended' | 'cancelled' = 'open';
 
   constructor(call: ServedCall, path: string, ports: CallPorts) {
@@ -61,7 +61,7 @@ class ServerCall implements ServedCall, CallListener {
     this.#ports = ports;
     call.onCancelled = () => {
       call.end();
-      this.#hear({
+      this.#receive({
         isMessage: false,
         bytes: 0,
         deliver: () => {
@@ -102,18 +102,18 @@ class ServerCall implements ServedCall, CallListener {
     let work: void | Promise<void> = undefined;
     this.#judged ??= this.#identify(message);
     const deliver = (): void => {
-      this.#tell(() => void (work = this.listener?.onMessage(message)));
+      this.#dispatch(() => void (work = this.listener?.onMessage(message)));
     };
-    this.#hear({ isMessage: true, bytes: message.length, deliver });
+    this.#receive({ isMessage: true, bytes: message.length, deliver });
     if (!this.#judged.in.hasRoom) this.#call.pause();
     return work;
   }
 
   onEnd(): void {
     const deliver = (): void => {
-      this.#tell(() => this.listener?.onEnd());
+      this.#dispatch(() => this.listener?.onEnd());
     };
-    this.#hear({ isMessage: false, bytes: 0, deliver });
+    this.#receive({ isMessage: false, bytes: 0, deliver });
   }
 
   pause(): void {
@@ -129,23 +129,23 @@ class ServerCall implements ServedCall, CallListener {
 
   /** Delivers the buffered events. The handler may pause the call again at any of them. */
   #catchUp(): void {
-    while (!this.#isPaused && this.#unheard.length > 0) this.#unheard.shift()?.();
+    while (!this.#isPaused && this.#pendingEvents.length > 0) this.#pendingEvents.shift()?.();
   }
 
   /**
    * Passes an incoming item through the faults. Before the first message the caller is unknown, so the item is
    * delivered directly.
    */
-  #hear(item: Item): void {
+  #receive(item: Item): void {
     if (this.#judged === undefined) item.deliver();
     else this.#judged.in.send(item);
   }
 
-  #tell(tell: () => void): void {
+  #dispatch(event: () => void): void {
     if (this.#state !== 'open') return;
-    if (this.#isPaused) this.#unheard.push(tell);
+    if (this.#isPaused) this.#pendingEvents.push(event);
     else {
-      tell();
+      event();
       this.#readOn();
     }
   }
@@ -170,10 +170,10 @@ class ServerCall implements ServedCall, CallListener {
   }
 
   write(message: Buffer, onSent: () => void = () => undefined): void {
-    let isTold = false;
+    let isReported = false;
     const sent = (): void => {
-      if (!isTold) onSent();
-      isTold = true;
+      if (!isReported) onSent();
+      isReported = true;
     };
     const deliver = (): void => {
       this.#call.write(message, sent);
@@ -258,6 +258,6 @@ class ServerCall implements ServedCall, CallListener {
   #forget(): void {
     this.#judged?.close();
     this.#early = [];
-    this.#unheard = [];
+    this.#pendingEvents = [];
   }
 }

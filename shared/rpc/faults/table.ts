@@ -15,7 +15,7 @@ export interface Peer {
 }
 
 /** The direction of a message, seen from this process. */
-export type Way = 'in' | 'out';
+export type Direction = 'in' | 'out';
 
 export type Verdict =
   | { readonly kind: 'pass' }
@@ -106,12 +106,12 @@ export class FaultTable {
    * Decides whether one message passes, is dropped or is delayed. Several delays add up, and a drop overrides any
    * delay.
    */
-  judge(peer: Peer, way: Way): Verdict {
+  judge(peer: Peer, direction: Direction): Verdict {
     if (this.#entries.size === 0) return PASS;
-    if (this.cuts(peer, way)) return CUT;
+    if (this.cuts(peer, direction)) return CUT;
     let ms = 0;
     for (const { fault } of this.#entries.values()) {
-      if (!concerns(fault, peer, way)) continue;
+      if (!concerns(fault, peer, direction)) continue;
       const { action } = fault;
       if (action.kind === 'drop' && this.#random.next() < action.share) return LOST;
       if (action.kind === 'delay') ms += action.ms + this.#random.next() * action.jitterMs;
@@ -120,18 +120,18 @@ export class FaultTable {
   }
 
   /** Whether a fault drops all messages to or from this peer in this direction. */
-  cuts(peer: Peer, way: Way): boolean {
-    return this.#some(peer, way, 'cut');
+  cuts(peer: Peer, direction: Direction): boolean {
+    return this.#some(peer, direction, 'cut');
   }
 
   /** Whether a fault delays messages to or from this peer in this direction. */
-  delays(peer: Peer, way: Way): boolean {
-    return this.#some(peer, way, 'delay');
+  delays(peer: Peer, direction: Direction): boolean {
+    return this.#some(peer, direction, 'delay');
   }
 
-  #some(peer: Peer, way: Way, kind: Fault['action']['kind']): boolean {
+  #some(peer: Peer, direction: Direction, kind: Fault['action']['kind']): boolean {
     for (const { fault } of this.#entries.values())
-      if (fault.action.kind === kind && concerns(fault, peer, way)) return true;
+      if (fault.action.kind === kind && concerns(fault, peer, direction)) return true;
     return false;
   }
 
@@ -140,8 +140,8 @@ export class FaultTable {
   }
 }
 
-function concerns(fault: Fault, peer: Peer, way: Way): boolean {
-  if (fault.direction !== 'both' && fault.direction !== way) return false;
+function concerns(fault: Fault, peer: Peer, direction: Direction): boolean {
+  if (fault.direction !== 'both' && fault.direction !== direction) return false;
   return fault.peers.some(
     ({ role, id }) =>
       (role === undefined ? peer.role !== 'client' : role === peer.role) && (id === undefined || id === peer.id),

@@ -44,7 +44,7 @@ export interface Carrier {
   /** Sends the call's queued data, as far as flow control allows. */
   send(call: Call): void;
   /** Sends a WINDOW_UPDATE for the data that the call has consumed, once that is half a window. */
-  giveBack(call: Call): void;
+  replenishWindow(call: Call): void;
   /** Removes a call that has ended or was cancelled. */
   forget(call: Call): void;
 }
@@ -124,7 +124,7 @@ export class Call extends Backlog implements RawCall {
   onData(bytes: Buffer, from: number, to: number): void {
     this.#reader.push(bytes, from, to);
     this.#deliver();
-    this.#reader.keep();
+    this.#reader.retain();
   }
 
   /**
@@ -160,7 +160,7 @@ export class Call extends Backlog implements RawCall {
     while (!this.#isPaused && this.#deliverNext());
     this.#isDelivering = false;
     if (this.#isPaused) return;
-    if (this.status === undefined) this.carrier?.giveBack(this);
+    if (this.status === undefined) this.carrier?.replenishWindow(this);
     else this.fail(this.#reader.isEmpty || this.status.code !== 0 ? this.status : FAILED.unreadable);
   }
 

@@ -162,12 +162,12 @@ export class PersistentStream<Message, Req, Res> {
   #limitWait(current: () => boolean): void {
     this.#cancelWait();
     this.#cancelWait = this.#clock.after(this.#renewMs, () => {
-      if (current() && this.#state.kind === 'opening') this.#giveUp(`did not answer within ${this.#renewMs} ms`);
+      if (current() && this.#state.kind === 'opening') this.#abandon(`did not answer within ${this.#renewMs} ms`);
     });
   }
 
   /** Aborts the current stream and schedules a new one. `what` describes the peer's failure for the error message. */
-  #giveUp(what: string): void {
+  #abandon(what: string): void {
     const state = this.#state;
     if (state.kind === 'stopped' || state.kind === 'waiting') return;
     state.writer.close();

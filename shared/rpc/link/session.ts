@@ -10,7 +10,7 @@ import { CODE, ConnectionError, FLAG, FRAME, PREFACE, requireLength, SETTING, ST
 import { HeaderDecoder } from '../server/hpack.ts';
 import { SERVER_LIMITS } from '../server/limits.ts';
 import { Output, soon } from '../server/output.ts';
-import { Pulse } from '../server/pulse.ts';
+import { Liveness } from '../server/pulse.ts';
 import { ResponseHeaders } from '../server/response-headers.ts';
 import { Sending } from '../server/sending.ts';
 import { linger, readInto } from '../server/socket.ts';
@@ -29,13 +29,13 @@ export interface SessionPorts extends Required<ChannelTuning> {
  * The interval of liveness checks, in milliseconds. A connection that has received nothing since the last check is
  * pinged.
  */
-export const LOOK_MS = 1_000;
+export const LIVENESS_CHECK_MS = 1_000;
 /** The largest value of the `grpc-timeout` header, which allows eight digits. */
 const TIMEOUT_MAX = 99_999_999;
 
 /** All live sessions of this process. One shared timer checks their liveness. */
 const sessions = new Set<Session>();
-let stopLooking: (() => void) | undefined;
+let stopChecks: (() => void) | undefined;
 
 export class Session implements Carrier {
   /**
@@ -50,7 +50,7 @@ export class Session implements Carrier {
   readonly #headers = new ResponseHeaders();
   readonly #output: Output;
   readonly #sending: Sending<Call>;
-  readonly #pulse: Pulse;
+  readonly #liveness: Liveness;
   readonly #calls = new BusyMap<Call>();
   #nextStream = 1;
   #owedBytes = 0;
@@ -58,7 +58,7 @@ export class Session implements Carrier {
    * The number of liveness checks so far. It is used instead of the clock, so that a pause of this process is not
    * mistaken for a silent peer.
    */
-  #looks = 0;
+  #checks = 0;
   /** Whether a call of `#flush` is scheduled. */
   #isDirty = false;
 
@@ -78,7 +78,7 @@ export class Session implements Carrier {
       call.sending = 'ended';
       this.#output.frame(FRAME.data, FLAG.endStream, call.stream, []);
     });
-    this.#pulse = new Pulse(socket, { keepaliveMs: 0, keepaliveAnswerMsMax: ports.silenceMsMax - 1 }, 0);
+    this.#liveness = new Liveness(socket, { keepaliveMs: 0, keepaliveAnswerMsMax: ports.silenceMsMax - 1 }, 0);
     const onLost = (): void => this.end(this.state === 'greeting' ? FAILED.cut : FAILED.dropped);
     socket.on('error', onLost).on('end', onLost).on('close', onLost).unref();
     socket.write(PREFACE);
@@ -89,7 +89,9 @@ export class Session implements Carrier {
     this.#flush();
     readInto(socket, this.#read);
     sessions.add(this);
-    stopLooking ??= everyBeat(backgroundClock, LOOK_MS, () => sessions.forEach((each) => each.#look()));
+    stopChecks ??= everyBeat(backgroundClock, LIVENESS_CHECK_MS, () =>
+      sessions.forEach((each) => each.#checkLiveness()),
+    );
   }
 
   get hasRoom(): boolean {
@@ -128,12 +130,12 @@ export class Session implements Carrier {
     this.state = 'ended';
     sessions.delete(this);
     if (sessions.size === 0) {
-      stopLooking?.();
-      stopLooking = undefined;
+      stopChecks?.();
+      stopChecks = undefined;
     }
     // Destroy the socket only after a delay. Closing it with unread data sends a TCP reset, and the peer could lose our
     // last bytes.
-    linger(this.#socket.end().unref(), LOOK_MS / 2);
+    linger(this.#socket.end().unref(), LIVENESS_CHECK_MS / 2);
     this.#ports.onChange(why);
     for (const call of [...this.#calls.values()]) call.fail(status);
   }
@@ -143,20 +145,20 @@ export class Session implements Carrier {
   sendNow(call: Call, message: Buffer): boolean {
     if (!this.#sending.takes(call, message)) return false;
     this.#sending.whole(call, message);
-    this.#soon();
+    this.#scheduleFlush();
     return true;
   }
 
   send(call: Call): void {
     this.#sending.add(call);
-    this.#soon();
+    this.#scheduleFlush();
   }
 
-  giveBack(call: Call): void {
+  replenishWindow(call: Call): void {
     if (call.owedBytes < this.#ports.receiveWindowBytes / 2) return;
     this.#output.numbers(FRAME.window, 0, call.stream, call.owedBytes);
     call.owedBytes = 0;
-    this.#soon();
+    this.#scheduleFlush();
   }
 
   forget(call: Call): void {
@@ -164,12 +166,12 @@ export class Session implements Carrier {
     this.#sending.delete(call);
     if (this.state === 'ended') return;
     if (call.sending !== 'ended' || call.status === undefined) this.#output.reset(call.stream, CODE.cancel);
-    this.#soon();
+    this.#scheduleFlush();
     if (this.#calls.size === 0) this.#socket.unref();
     if (this.state === 'retiring') this.retire();
   }
 
-  #soon(): void {
+  #scheduleFlush(): void {
     if (this.#isDirty) return;
     this.#isDirty = true;
     soon(this.#flush);
@@ -205,7 +207,7 @@ export class Session implements Carrier {
   readonly #onFrame = (type: number, flags: number, stream: number, bytes: Buffer, from: number, to: number): void => {
     if (type === FRAME.data) return this.#onData(flags, stream, bytes, from, to);
     const payload = bytes.subarray(from, to);
-    this.#soon();
+    this.#scheduleFlush();
     switch (type) {
       case FRAME.window:
         if (!this.#sending.onWindow(stream, this.#calls.get(stream), payload))
@@ -235,7 +237,7 @@ export class Session implements Carrier {
     if (this.#owedBytes >= this.#ports.receiveWindowBytes / 2) {
       this.#output.numbers(FRAME.window, 0, 0, this.#owedBytes);
       this.#owedBytes = 0;
-      this.#soon();
+      this.#scheduleFlush();
     }
     const call = this.#calls.get(stream);
     if (call === undefined) return;
@@ -261,12 +263,12 @@ export class Session implements Carrier {
     for (const call of [...this.#calls.values()]) if (call.stream > lastStream) this.#onReset(call, CODE.refused);
   }
 
-  #look(): void {
+  #checkLiveness(): void {
     // A slow handshake has no timeout here. `Channel.renew` abandons it.
     if (this.state === 'greeting') return;
-    const pulse = this.#pulse.look(++this.#looks * LOOK_MS, Infinity);
-    if (pulse === 'gone') return this.end(FAILED.dropped);
-    if (pulse === 'ask') this.#output.ping(0);
+    const verdict = this.#liveness.check(++this.#checks * LIVENESS_CHECK_MS, Infinity);
+    if (verdict === 'gone') return this.end(FAILED.dropped);
+    if (verdict === 'ask') this.#output.ping(0);
     this.#flush();
   }
 }

@@ -90,18 +90,18 @@ export class Admission implements Resources {
       held.release();
     };
     this.#count(connection, 1);
-    let giveUpRequests: (() => void) | undefined;
-    const giveUpAnswers = answers.take(connection, 1, (room) => {
+    let cancelRequestWait: (() => void) | undefined;
+    const cancelAnswerWait = answers.take(connection, 1, (room) => {
       room.release();
-      giveUpRequests = requests.take(connection, bytes, (permit) => {
+      cancelRequestWait = requests.take(connection, bytes, (permit) => {
         leave();
         onAdmitted(permit);
       });
     });
     return () => {
       leave();
-      giveUpAnswers();
-      giveUpRequests?.();
+      cancelAnswerWait();
+      cancelRequestWait?.();
     };
   }
 

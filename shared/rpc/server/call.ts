@@ -115,7 +115,7 @@ export class Call extends Backlog implements ServedCall {
    */
   admittedAt = 0;
   /** Cancels the call's wait for a memory permit. */
-  giveUp: (() => void) | undefined;
+  cancelWait: (() => void) | undefined;
   /** The number of messages that the handler is still processing. */
   messagesInWork = 0;
   isDelivering = false;

@@ -19,7 +19,7 @@ import {
 import { Input } from './input.ts';
 import type { Refusal } from './limits.ts';
 import { Output } from './output.ts';
-import { patienceMs, Pulse } from './pulse.ts';
+import { patienceMs, Liveness } from './pulse.ts';
 import { Requests } from './requests.ts';
 import type { RequestHub } from './requests.ts';
 import { ResponseHeaders, STATUS } from './response-headers.ts';
@@ -66,7 +66,7 @@ export class Connection implements Carrier {
   #isReading = false;
   /** Whether a call of `flush` is scheduled for the end of this tick. */
   #isDirty = false;
-  readonly #pulse: Pulse;
+  readonly #liveness: Liveness;
   readonly #began: number;
   /**
    * When the connection last had a call, and the highest stream id at the last tick. Together they detect an idle
@@ -80,7 +80,7 @@ export class Connection implements Carrier {
    */
   #state: 'open' | 'warned' | 'retiring' | 'ended' | 'refused' | 'closed' = 'open';
   /** The number of ticks since the first GOAWAY. */
-  #looks = 0;
+  #ticksSinceWarning = 0;
 
   /** `identity` becomes `ServedCall.identity` for every call on this connection. */
   constructor(socket: Socket, isPlain: boolean, hub: Hub, identity?: unknown) {
@@ -92,7 +92,7 @@ export class Connection implements Carrier {
     const { limits } = hub;
     const now = performance.now();
     [this.#began, this.#busyAt] = [now, now];
-    this.#pulse = new Pulse(socket, limits, now);
+    this.#liveness = new Liveness(socket, limits, now);
     this.#frames = new FrameReader({
       onFrame: this.#onFrame.bind(this),
       onHeaders: (flags, stream, bytes, from, to) => this.#requests.onHeaders(flags, stream, bytes, from, to),
@@ -151,7 +151,7 @@ export class Connection implements Carrier {
         // The client has closed its side, so cancel the calls whose requests are incomplete.
         for (const call of [...this.calls.values()]) if (!call.hasEnded) this.#requests.cancel(call);
         if (this.calls.size === 0) this.#finish();
-        else this.#pulse.probe(this.#output);
+        else this.#liveness.probe(this.#output);
       },
     });
   }
@@ -171,7 +171,7 @@ export class Connection implements Carrier {
       this.#onFault(error);
     }
     this.#isReading = false;
-    this.#requests.giveBack();
+    this.#requests.replenishWindow();
     this.flush();
     return isDone;
   }
@@ -207,7 +207,7 @@ export class Connection implements Carrier {
     if (!this.#sending.takes(call, message)) return false;
     this.start(call);
     this.#sending.whole(call, message);
-    this.#soon();
+    this.#scheduleFlush();
     return true;
   }
 
@@ -225,7 +225,7 @@ export class Connection implements Carrier {
   send(call: Call): void {
     if (call.hasWaiting) this.start(call);
     this.#sending.add(call);
-    this.#soon();
+    this.#scheduleFlush();
   }
 
   end(call: Call, status: CallStatus): void {
@@ -251,10 +251,10 @@ export class Connection implements Carrier {
     } catch (error) {
       this.#onFault(error);
     }
-    this.#soon();
+    this.#scheduleFlush();
   }
 
-  #soon(): void {
+  #scheduleFlush(): void {
     if (this.#isReading || this.#isDirty) return;
     this.#isDirty = true;
     this.#hub.later(this);
@@ -270,7 +270,7 @@ export class Connection implements Carrier {
         ? this.#headers.literal(fields)
         : this.#headers.start(call.isGzip ? [...fields, ['grpc-encoding', 'gzip']] : fields),
     );
-    this.#soon();
+    this.#scheduleFlush();
   }
 
   // ── other frames ─────────────────────────────────────────────────────────────────────────────────────────────────────
@@ -386,20 +386,20 @@ export class Connection implements Carrier {
   tick(now: number): void {
     const { limits } = this.#hub;
     const isMute = this.#requests.lastStream === 0 && now - this.#began > limits.firstRequestMsMax;
-    if (isMute && !this.#frames.hasPreface) return this.#giveUp('first.request.time', 'it never spoke HTTP/2');
+    if (isMute && !this.#frames.hasPreface) return this.#evict('first.request.time', 'it never spoke HTTP/2');
     // A full socket counts as moving here, because `Liveness` detects that stall for the whole connection.
     const isMoving = this.#sending.hasMoved() || this.#socket.writableLength > 0;
     for (const call of this.calls.values()) this.#evictIfStalled(call, now, isMoving);
-    const pulse = this.#pulse.look(now, this.#patienceMs(limits.stallMsMax));
-    if (pulse === 'stalled') return this.#giveUp('stall.time', 'it took nothing of what it was sent');
-    if (pulse === 'gone') return this.#pulse.cutOff();
-    if (pulse === 'ask' || this.#input.hasEnded) this.#output.ping(0);
+    const verdict = this.#liveness.check(now, this.#patienceMs(limits.stallMsMax));
+    if (verdict === 'stalled') return this.#evict('stall.time', 'it took nothing of what it was sent');
+    if (verdict === 'gone') return this.#liveness.cutOff();
+    if (verdict === 'ask' || this.#input.hasEnded) this.#output.ping(0);
     if (this.calls.size > 0 || this.#requests.lastStream !== this.#seenStream) this.#busyAt = now;
     this.#seenStream = this.#requests.lastStream;
     if (this.#state === 'warned') {
       // If the ping is not acknowledged, continue at the second tick, because the first may come right after the
       // GOAWAY.
-      if (++this.#looks > 1) this.#retire();
+      if (++this.#ticksSinceWarning > 1) this.#retire();
     } else if (isMute || now - this.#began > limits.ageMsMax || now - this.#busyAt > limits.idleMsMax) this.retire();
     this.flush();
   }
@@ -444,9 +444,9 @@ export class Connection implements Carrier {
     });
   }
 
-  #giveUp(refusal: Refusal, why: string): void {
+  #evict(refusal: Refusal, why: string): void {
     this.#hub.refused(refusal, this.peer, why);
-    this.#pulse.cutOff();
+    this.#liveness.cutOff();
   }
 
   /** Closes the connection with a GOAWAY that carries the error's code. */

@@ -103,7 +103,7 @@ export function boundHandshakes(server: Server): void {
     if (handle !== undefined) handshakes.set(socket, new Handshake(socket, handle));
   });
   server.on('keylog', (line: Buffer, socket: TLSSocket) => {
-    if (line.toString('latin1', 0, HELLO_KEY.length) === HELLO_KEY) handshakes.get(socket)?.greeted();
+    if (line.toString('latin1', 0, HELLO_KEY.length) === HELLO_KEY) handshakes.get(socket)?.onServerHello();
   });
 }
 
@@ -133,11 +133,11 @@ class Handshake {
       this.#isSecure = true;
       handle.readStart();
     });
-    this.#plan();
+    this.#schedulePoll();
   }
 
   /** Call this when the ServerHello is sent. It starts the limit for the client's certificates. */
-  greeted(): void {
+  onServerHello(): void {
     this.#began = performance.now();
     this.#leftBytes = CERTIFICATES_BYTES_MAX;
     this.#tooMuch = LARGE_CHAIN;
@@ -147,19 +147,19 @@ class Handshake {
     return this.#isSecure || this.#socket.destroyed;
   }
 
-  #plan(): void {
+  #schedulePoll(): void {
     if (this.#isOver) return;
     const pauseMs = Math.ceil((performance.now() - this.#began) * PAUSE_PART);
     // Do not unref this timer. A socket that is not reading does not keep the process alive, but a shutdown waits for
     // it.
-    setTimeout(this.#look, Math.min(pauseMs, PAUSE_MS_MAX));
+    setTimeout(this.#poll, Math.min(pauseMs, PAUSE_MS_MAX));
   }
 
-  readonly #look = (): void => {
+  readonly #poll = (): void => {
     if (this.#isOver) return;
     if (this.#leftBytes === 0) this.#socket.destroy(new Error(this.#tooMuch));
     else this.#feed();
-    this.#plan();
+    this.#schedulePoll();
   };
 
   #feed(): void {

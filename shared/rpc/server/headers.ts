@@ -74,7 +74,7 @@ export class Field {
     this.nameKind = kind;
     this.isPseudo = name.charCodeAt(0) === COLON;
     this.bytes = name.length + value.length + FIELD_BYTES;
-    this.timeoutMs = kind === KIND.timeout ? timeoutOf(value) : NaN;
+    this.timeoutMs = kind === KIND.timeout ? parseTimeout(value) : NaN;
     // Skip the remaining checks for a valid timeout. It differs in every call, so this is a hot path.
     const isTime = this.timeoutMs >= 0;
     this.kind = !isTime && (LINE_END.test(value) || (name === 'te' && value !== 'trailers')) ? KIND.forbidden : kind;
@@ -86,7 +86,7 @@ const UNITS = 'HMSmun';
 const UNIT_MS = [3_600_000, 60_000, 1_000, 1, 1e-3, 1e-6];
 const DIGITS_MAX = 8;
 
-function timeoutOf(value: string): number {
+function parseTimeout(value: string): number {
   const digits = value.length - 1;
   if (digits < 1 || digits > DIGITS_MAX) return NaN;
   let number = 0;

@@ -13,7 +13,7 @@ const INTEGER_BITS_MAX = 28;
 
 /** The bit patterns in a field's first byte that select its representation (RFC 7541, section 6). */
 const INDEXED = 0x80;
-const LITERAL_KEPT = 0x40;
+const LITERAL_INDEXED = 0x40;
 const TABLE_SIZE = 0x20;
 
 const NOTHING = Buffer.alloc(0);
@@ -49,7 +49,7 @@ export class HeaderDecoder {
     while (this.#at < to) {
       const first = block[this.#at] as number;
       if (first >= INDEXED) headers.add(this.#indexed(this.#integer(0x7f)));
-      else if (first >= LITERAL_KEPT) headers.add(this.#keep(this.#literal(0x3f)));
+      else if (first >= LITERAL_INDEXED) headers.add(this.#addToTable(this.#literal(0x3f)));
       else if (first < TABLE_SIZE) headers.add(this.#literal(0x0f));
       else if (headers.isEmpty) this.#resize(this.#integer(0x1f));
       else fail('changes the size of the table after its first field');
@@ -97,7 +97,7 @@ export class HeaderDecoder {
     return decodeHuffman(this.#block, from, this.#at) ?? fail('has a text that is no valid Huffman code');
   }
 
-  #keep(field: Field): Field {
+  #addToTable(field: Field): Field {
     this.#table.push(field);
     this.#tableBytes += field.bytes;
     this.#drop();

@@ -50,7 +50,7 @@ export class MessageReader {
   }
 
   /** Copies the unconsumed bytes, so that the caller can reuse the buffer that it passed to `push`. */
-  keep(): void {
+  retain(): void {
     if (this.#at === this.#end) this.#use(NOTHING, 0, 0, false);
     else if (this.#isLent) this.#move(0);
   }

@@ -144,9 +144,9 @@ export class Output {
     // A socket without TLS usually completes the write synchronously. Omit the callback then, because it would cost
     // another pass through Node's queues.
     if (!isAwaited) socket.write(bytes);
-    if (!isAwaited && socket.writableLength === 0) return giveBack(buffer);
+    if (!isAwaited && socket.writableLength === 0) return recycle(buffer);
     socket.write(isAwaited ? bytes : NOTHING, () => {
-      giveBack(buffer);
+      recycle(buffer);
       this.#count();
       if (socket.writableLength === 0 && !socket.destroyed) this.#ports.onEmpty();
     });
@@ -181,7 +181,7 @@ export class Output {
     this.#buffer = pool.free.pop() ?? Buffer.allocUnsafeSlow(pool.bytes);
     if (before !== undefined) {
       this.#buffer.set(before);
-      giveBack(before);
+      recycle(before);
     }
     return this.#buffer;
   }
@@ -216,7 +216,7 @@ export function framed(message: Buffer, form: 'plain' | 'compressed' = 'plain'):
   return out;
 }
 
-function giveBack(buffer: Buffer): void {
+function recycle(buffer: Buffer): void {
   const { free, most } = buffer.length === SMALL_BYTES ? SMALL : LARGE;
   if (free.length < most) free.push(buffer);
 }

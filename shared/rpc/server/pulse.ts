@@ -36,13 +36,13 @@ export function patienceMs(usualMs: number, isMemoryFull: boolean, { tickMs }: T
 
 type Keepalive = Pick<ServerLimits, 'keepaliveMs' | 'keepaliveAnswerMsMax'>;
 
-export class Pulse {
+export class Liveness {
   readonly #socket: Socket;
   readonly #limits: Keepalive;
   #bytesRead = 0;
-  #heardAt: number;
+  #receivedAt: number;
   /** When the unanswered keepalive ping was sent. Cleared as soon as any data arrives. */
-  #askedAt: number | undefined;
+  #pingedAt: number | undefined;
   /**
    * The write progress at the last check: the bytes of completed writes, and the bytes left of the write in progress.
    */
@@ -54,7 +54,7 @@ export class Pulse {
   constructor(socket: Socket, limits: Keepalive, now: number) {
     this.#socket = socket;
     this.#limits = limits;
-    this.#heardAt = now;
+    this.#receivedAt = now;
     this.#takenAt = now;
   }
 
@@ -62,12 +62,12 @@ export class Pulse {
    * Call this at every tick. Returns `ask` if the peer should be pinged, `gone` if a ping went unanswered, and
    * `stalled` if the peer has read nothing for `stallMs`.
    */
-  look(now: number, stallMs: number): 'ask' | 'gone' | 'stalled' | undefined {
+  check(now: number, stallMs: number): 'ask' | 'gone' | 'stalled' | undefined {
     // Data that was not pending at the last check may have been written only a moment ago, so restart the stall timer.
     const isNew = !this.#hadWaiting;
     const hasMoved = this.#hasMoved();
     if (isNew || hasMoved || this.#socket.writableLength === 0) this.#takenAt = now;
-    return now - this.#takenAt > stallMs ? 'stalled' : this.#hears(now, hasMoved);
+    return now - this.#takenAt > stallMs ? 'stalled' : this.#checkKeepalive(now, hasMoved);
   }
 
   /**
@@ -110,17 +110,17 @@ export class Pulse {
    * Runs the keepalive logic. A peer that is reading (`hasMoved`) counts as alive, because a ping would be queued
    * behind that data.
    */
-  #hears(now: number, hasMoved: boolean): 'ask' | 'gone' | undefined {
+  #checkKeepalive(now: number, hasMoved: boolean): 'ask' | 'gone' | undefined {
     const { bytesRead } = this.#socket;
     // A paused socket counts as alive too, because no reply can arrive while we are not reading.
     if (hasMoved || bytesRead !== this.#bytesRead || this.#socket.isPaused()) {
       this.#bytesRead = bytesRead;
-      this.#heardAt = now;
-      this.#askedAt = undefined;
-    } else if (this.#askedAt !== undefined) {
-      if (now - this.#askedAt > this.#limits.keepaliveAnswerMsMax) return 'gone';
-    } else if (now - this.#heardAt > this.#limits.keepaliveMs) {
-      this.#askedAt = now;
+      this.#receivedAt = now;
+      this.#pingedAt = undefined;
+    } else if (this.#pingedAt !== undefined) {
+      if (now - this.#pingedAt > this.#limits.keepaliveAnswerMsMax) return 'gone';
+    } else if (now - this.#receivedAt > this.#limits.keepaliveMs) {
+      this.#pingedAt = now;
       return 'ask';
     }
     return undefined;

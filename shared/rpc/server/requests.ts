@@ -207,7 +207,7 @@ export class Requests {
       call.reader.push(bytes, start, end);
     }
     this.deliver(call);
-    call.reader.keep();
+    call.reader.retain();
   }
 
   reset(stream: number, code: ErrorCode): void {
@@ -313,7 +313,7 @@ export class Requests {
     const client = clientOf(this.#hub.tenant, call.peer);
     if (!isStream && !admission.mayWait(client, heldBytes)) return this.#refuseForMemory(call);
     call.admission = 'waiting';
-    call.giveUp = admission.wait(client, bytes, heldBytes, (permit) => this.#onAdmitted(call, permit));
+    call.cancelWait = admission.wait(client, bytes, heldBytes, (permit) => this.#onAdmitted(call, permit));
     this.#hub.expireAt(this.#waitsUntil(call));
   }
 
@@ -346,7 +346,7 @@ export class Requests {
   }
 
   #refuseForMemory(call: Call): void {
-    call.giveUp?.();
+    call.cancelWait?.();
     call.admission = 'none';
     this.#hub.refused('memory');
     if (call.route.kind === 'single') call.route.onRefused?.(this.#hub.overloaded.code);
@@ -411,7 +411,7 @@ export class Requests {
 
   forget(call: Call): void {
     this.calls.delete(call.stream);
-    if (call.admission === 'waiting') call.giveUp?.();
+    if (call.admission === 'waiting') call.cancelWait?.();
     this.#ports.sending.delete(call);
     // Free the buffered data now, because the handler may hold on to the call for a while.
     call.reader.clear();
@@ -424,7 +424,7 @@ export class Requests {
   }
 
   /** Sends a WINDOW_UPDATE for the connection once half of its window is used. */
-  giveBack(): void {
+  replenishWindow(): void {
     if (this.#owedBytes <= this.#hub.limits.connectionWindowBytes / 2) return;
     this.#ports.output.numbers(FRAME.window, 0, 0, this.#owedBytes);
     this.#window += this.#owedBytes;

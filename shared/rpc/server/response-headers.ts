@@ -53,12 +53,12 @@ export class ResponseHeaders {
    * The number of fields added to the peer's dynamic table, and (below) the 1-based order in which each of the two was
    * added, or 0 if it was not.
    */
-  #kept = 0;
+  #indexedCount = 0;
   #contentType = 0;
   #statusOk = 0;
   #hasTable = true;
   /** Whether the next block must begin with `NO_TABLE`. */
-  #saysSize = false;
+  #mustSendSize = false;
 
   /**
    * Applies the peer's SETTINGS_HEADER_TABLE_SIZE. If it is below the default, the dynamic table is not used any more.
@@ -66,14 +66,14 @@ export class ResponseHeaders {
   limit(bytes: number): void {
     if (bytes >= TABLE_BYTES || !this.#hasTable) return;
     this.#hasTable = false;
-    this.#saysSize = true;
+    this.#mustSendSize = true;
   }
 
   /** Encodes the response headers. */
   start(fields: Fields): Buffer {
     if (fields.length > 0) return this.#block(SUCCESS, field(CONTENT_TYPE), ...fields.map((each) => field(each)));
-    if (this.#contentType > 0 && this.#hasTable) return STARTS[this.#kept - this.#contentType] as Buffer;
-    if (this.#hasTable) this.#contentType = ++this.#kept;
+    if (this.#contentType > 0 && this.#hasTable) return STARTS[this.#indexedCount - this.#contentType] as Buffer;
+    if (this.#hasTable) this.#contentType = ++this.#indexedCount;
     return this.#block(SUCCESS, field(CONTENT_TYPE, this.#hasTable));
   }
 
@@ -95,22 +95,22 @@ export class ResponseHeaders {
   }
 
   #endOk(): Buffer {
-    if (this.#statusOk > 0 && this.#hasTable) return ENDS[this.#kept - this.#statusOk] as Buffer;
-    if (this.#hasTable) this.#statusOk = ++this.#kept;
+    if (this.#statusOk > 0 && this.#hasTable) return ENDS[this.#indexedCount - this.#statusOk] as Buffer;
+    if (this.#hasTable) this.#statusOk = ++this.#indexedCount;
     return this.#block(field(STATUS_OK, this.#hasTable));
   }
 
   /** Joins Latin-1 strings, in which each character is one byte, into a header block. */
   #block(...parts: readonly string[]): Buffer {
-    const size = this.#saysSize ? NO_TABLE : '';
-    this.#saysSize = false;
+    const size = this.#mustSendSize ? NO_TABLE : '';
+    this.#mustSendSize = false;
     return Buffer.from(size + parts.join(''), 'latin1');
   }
 }
 
 /** Encodes a literal field (RFC 7541, section 6.2). If `isIndexed`, the peer adds it to its dynamic table. */
-function field([name, value]: readonly [string, string], isKept = false): string {
-  return (isKept ? '\x40' : '\0') + integer(name.length) + name + integer(value.length) + value;
+function field([name, value]: readonly [string, string], isIndexed = false): string {
+  return (isIndexed ? '\x40' : '\0') + integer(name.length) + name + integer(value.length) + value;
 }
 
 /** Encodes an integer with a 7-bit prefix (RFC 7541, section 5.1). */

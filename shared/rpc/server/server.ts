@@ -78,7 +78,7 @@ const SWEEP_MS = 20;
 const RETIRE_MS = 10;
 
 /** This many bytes are enough to distinguish the HTTP/2 preface from any HTTP/1 method. */
-const TELLING_BYTES = 3;
+const SNIFF_BYTES = 3;
 
 export class GrpcServer {
   readonly #limits: ServerLimits;
@@ -91,7 +91,7 @@ export class GrpcServer {
   /** All accepted sockets, including those in the TLS handshake and those that speak HTTP/1. */
   readonly #sockets = new Set<Socket>();
   /** The sockets that are still in the TLS handshake, keyed by their remote and local addresses. */
-  readonly #greeting = new Map<string, Socket>();
+  readonly #handshaking = new Map<string, Socket>();
   /**
    * The connections that wait for `opening`, each with the function that serves it. Undefined once the server is open.
    */
@@ -191,7 +191,7 @@ export class GrpcServer {
     boundHandshakes(server);
     server.on('secureConnection', (socket: TLSSocket) => {
       socket.allowHalfOpen = true;
-      this.#greeting.delete(endsOf(socket));
+      this.#handshaking.delete(endsOf(socket));
       let identity: unknown;
       try {
         identity = this.#options.identify?.(socket);
@@ -249,7 +249,7 @@ export class GrpcServer {
     retire();
     this.#timers.push(everyMs(realClock, RETIRE_MS, retire));
     // Sockets that are in the handshake or waiting for `opening` have no calls, so close them now.
-    for (const socket of [...this.#greeting.values(), ...(this.#waiting?.keys() ?? [])]) socket.destroy();
+    for (const socket of [...this.#handshaking.values(), ...(this.#waiting?.keys() ?? [])]) socket.destroy();
     const late = setTimeout(() => {
       for (const connection of this.#connections) connection.destroy();
       for (const socket of this.#sockets) socket.destroy();
@@ -302,10 +302,10 @@ export class GrpcServer {
     socket.once('close', () => {
       this.#open.count--;
       this.#sockets.delete(socket);
-      if (this.#greeting.get(ends) === socket) this.#greeting.delete(ends);
+      if (this.#handshaking.get(ends) === socket) this.#handshaking.delete(ends);
     });
     if (isPlain) this.#whenOpen(socket, () => this.#serve(socket, false));
-    else this.#greeting.set(ends, socket);
+    else this.#handshaking.set(ends, socket);
   }
 
   /**
@@ -314,7 +314,7 @@ export class GrpcServer {
    */
   #serve(socket: Socket, isHttp2: boolean, identity?: unknown): void {
     if (isHttp2 || this.#options.onHttp1 === undefined) this.#connect(socket, identity);
-    else this.#listenFirst(socket, identity);
+    else this.#sniffProtocol(socket, identity);
   }
 
   #connect(socket: Socket, identity: unknown): void {
@@ -325,7 +325,7 @@ export class GrpcServer {
    * Reads the first bytes to tell the HTTP/2 preface from an HTTP/1 request, and then hands the socket to the right
    * server.
    */
-  #listenFirst(socket: Socket, identity: unknown): void {
+  #sniffProtocol(socket: Socket, identity: unknown): void {
     const late = setTimeout(() => {
       this.#refuse(socket, 'first.request.time', 'it sent nothing');
     }, this.#limits.firstRequestMsMax).unref();
@@ -340,8 +340,8 @@ export class GrpcServer {
     let head: Buffer = Buffer.alloc(0);
     const onData = (chunk: Buffer): void => {
       head = Buffer.concat([head, chunk]);
-      const isPreface = PREFACE.subarray(0, TELLING_BYTES).equals(head.subarray(0, TELLING_BYTES));
-      if (head.length < TELLING_BYTES) return;
+      const isPreface = PREFACE.subarray(0, SNIFF_BYTES).equals(head.subarray(0, SNIFF_BYTES));
+      if (head.length < SNIFF_BYTES) return;
       clearTimeout(late);
       socket.off('data', onData).off('error', onError).off('end', onEnd).pause();
       socket.unshift(head);

@@ -15,8 +15,8 @@ import { serialsInCrl } from './crl.ts';
 import { callerContext, shakeHands } from './handshake.ts';
 import type { Secure } from './handshake.ts';
 import { pemText } from './pem.ts';
-import { isRevoked, revokedIn, serialLine, shownOf, soundLines } from './revoked.ts';
-import type { Shown } from './revoked.ts';
+import { isRevoked, revokedIn, serialLine, certificateIds, validRevocations } from './revoked.ts';
+import type { CertificateIds } from './revoked.ts';
 import { faultInHandshake, TOO_SLOW } from './trial.ts';
 import type { Use } from './trial.ts';
 
@@ -68,7 +68,7 @@ export class Certificates {
   readonly #options: CertificatesOptions;
   readonly #timer: NodeJS.Timeout;
   /** The open connections with their peers' certificates, so that they can be closed on revocation. */
-  readonly #admitted = new Map<TLSSocket, Shown>();
+  readonly #admitted = new Map<TLSSocket, CertificateIds>();
   #loaded: Loaded;
   /** The TLS context for outgoing connections, created from `#loaded` on first use. */
   #context: SecureContext | undefined;
@@ -80,7 +80,7 @@ export class Certificates {
   #revoked: ReadonlySet<string>;
   /** The error from the last reload, and the last error that was passed to `onTrouble`. */
   #trouble: string | undefined;
-  #said: string | undefined;
+  #reported: string | undefined;
   #isReading = false;
   #isClosed = false;
 
@@ -121,7 +121,7 @@ export class Certificates {
   }
 
   get isOwnRevoked(): boolean {
-    return this.own !== undefined && isRevoked(this.#revoked, shownOf(this.own.x509));
+    return this.own !== undefined && isRevoked(this.#revoked, certificateIds(this.own.x509));
   }
 
   /**
@@ -130,7 +130,7 @@ export class Certificates {
    */
   admits(socket: TLSSocket): boolean {
     if (socket.destroyed) return true;
-    const { subjectaltname, serialNumber = '' } = socket.getPeerCertificate() as Partial<Shown>;
+    const { subjectaltname, serialNumber = '' } = socket.getPeerCertificate() as Partial<CertificateIds>;
     const shown = { subjectaltname, serialNumber };
     if (isRevoked(this.#revoked, shown)) return false;
     if (this.#admitted.has(socket)) return true;
@@ -166,7 +166,7 @@ export class Certificates {
       const isNew = !isSame(loaded, this.#loaded);
       if (isNew) await this.#requireUsable(loaded);
       this.#trouble = undefined;
-      this.#said = undefined;
+      this.#reported = undefined;
       this.#revoked = loaded.revoked;
       if (!isNew || this.#isClosed) return false;
       this.#loaded = loaded;
@@ -192,7 +192,7 @@ export class Certificates {
     for (const file of [ca, clientsCa, crl].filter((each) => each !== undefined))
       try {
         const bytes = readFile(file);
-        for (const line of file === crl ? linesOfCrl(bytes, file) : soundLines(bytes.toString('latin1')))
+        for (const line of file === crl ? linesOfCrl(bytes, file) : validRevocations(bytes.toString('latin1')))
           revoked.add(line);
       } catch {
         // The caller already reports that the files are unusable.
@@ -203,7 +203,7 @@ export class Certificates {
   #note(trouble: string): void {
     // Report an error only when it occurs twice in a row. The first time, the files may be in the middle of being
     // replaced.
-    if (trouble === this.#trouble && trouble !== this.#said) this.#options.onTrouble?.((this.#said = trouble));
+    if (trouble === this.#trouble && trouble !== this.#reported) this.#options.onTrouble?.((this.#reported = trouble));
     this.#trouble = trouble;
   }
 
@@ -265,7 +265,7 @@ export class Certificates {
     if (!own.cert.equals(old.cert) && !isValidNow(own.x509)) throw refusal(notValidNow(files, own.x509));
     // Skip this check if there is a CRL. A CRL lists client certificates, whose serial numbers may collide with that of
     // our own.
-    if (files.crl === undefined && !own.cert.equals(old.cert) && isRevoked(loaded.revoked, shownOf(own.x509)))
+    if (files.crl === undefined && !own.cert.equals(old.cert) && isRevoked(loaded.revoked, certificateIds(own.x509)))
       throw refusal(`${ownIn(files)} is revoked in ${named(files, 'ca')}: issue another`);
     const [hasAuthority, hadAuthority] = [leadsToRoot(own.cert, ca), leadsToRoot(old.cert, this.ca)];
     // Require a chain to `ca` only if the old certificate had one. If it did not, the peers may trust other CAs.
@@ -307,7 +307,7 @@ export class Certificates {
     if (files.cert === undefined || files.key === undefined)
       throw refusal('a certificate (tls.cert) and its key (tls.key) belong together, and only one is given');
     const [cert, key] = [pem(files.cert, `${section}.cert`), pem(files.key, `${section}.key`)];
-    const x509 = certificateOf(cert, files.cert);
+    const x509 = parseCertificate(cert, files.cert);
     const wrong = this.#options.check?.(x509);
     if (wrong !== undefined) throw refusal(`${ownIn(files)} is not for this process: ${wrong}`);
     requireFitForTls(cert, x509, named(files, 'cert'));
@@ -369,10 +369,10 @@ function tlsOf({ ca, own }: Loaded): SecureContextOptions {
 
 /** Validates a CA file. It may contain hundreds of certificates, so it is checked only if it has changed. */
 function checkAuthorities(pem: Buffer, file: string | undefined, old: Buffer | undefined): void {
-  if (file !== undefined && old?.equals(pem) !== true) certificateOf(pem, file);
+  if (file !== undefined && old?.equals(pem) !== true) parseCertificate(pem, file);
 }
 
-function certificateOf(pem: Buffer, file: string): X509Certificate {
+function parseCertificate(pem: Buffer, file: string): X509Certificate {
   // The file may still be being written, so use UNAVAILABLE: a restart may succeed.
   if (pem.length === 0) throw new SynodError('UNAVAILABLE', `${file} holds no certificate in PEM: it is empty`);
   let first: X509Certificate;

@@ -106,7 +106,7 @@ export function warnOfExpiry(
   log: Log,
   setting = 'tls.cert',
 ): () => void {
-  const look = (): void => {
+  const check = (): void => {
     const { expiresAt } = certificates;
     const leftMs = expiresAt - Date.now();
     if (leftMs >= SOON_DAYS * DAY_MS) return;
@@ -116,8 +116,8 @@ export function warnOfExpiry(
       `${whose} certificate (${setting}), or an authority above it, ${when}: renew it, or new connections fail. synodctl cert show says which`,
     );
   };
-  look();
-  const daily = setInterval(look, DAY_MS).unref();
+  check();
+  const daily = setInterval(check, DAY_MS).unref();
   return () => {
     clearInterval(daily);
   };

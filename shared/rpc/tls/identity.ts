@@ -49,7 +49,7 @@ export class Identities {
     if (role === undefined) return wanted;
     if (!isMember(role)) return { role, id: undefined, name: given === undefined ? role : `${role} ${given}` };
     if (given === undefined) return { role, id: undefined, name: `all ${role}s` };
-    const id = numberOf(given);
+    const id = parseMemberId(given);
     return id === undefined ? wanted : { role, id, name: `${role} ${id}` };
   }
 }
@@ -59,7 +59,7 @@ export function isMember(role: Caller['role']): role is (typeof MEMBERS)[number]
 }
 
 /** Parses a member id, given as a number such as `3` or as a pod name that ends in one. */
-function numberOf(given: string): number | undefined {
+function parseMemberId(given: string): number | undefined {
   if (!/^[1-9]\d{0,4}$/.test(given)) return memberNumber(given);
   return Number(given) <= ID_MAX ? Number(given) : undefined;
 }

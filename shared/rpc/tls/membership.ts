@@ -35,7 +35,7 @@ export interface TlsConfig {
 }
 
 /** The authenticated caller of a connection, or the reason why it could not be authenticated. */
-export type Known = { readonly caller: Caller } | { readonly unknown: string };
+export type PeerIdentity = { readonly caller: Caller } | { readonly unknown: string };
 
 export const SHOWED_NONE = 'it showed no certificate';
 /** OpenSSL's error codes for a certificate from an untrusted CA. */
@@ -85,21 +85,21 @@ export class TlsMembership implements Membership {
       onRenewed: () => {
         const { expiresAt, revokedCount: revoked } = this.certificates;
         log.info({ expires: new Date(expiresAt), revoked }, 'new certificates are in use');
-        this.#sayIfRevoked();
+        this.#logIfRevoked();
         onRenewed();
       },
       onTrouble: (error) => {
         log.error({ error }, 'new certificates cannot be used, and the old ones stay in use');
       },
     });
-    this.#sayIfRevoked();
+    this.#logIfRevoked();
     this.#stopWarning = warnOfExpiry(this.certificates, "this member's", log);
     void this.certificates.faultAtStart().then((error) => {
       if (error !== undefined) log.warn({ error }, "others will probably refuse this member's certificate");
     });
   }
 
-  #sayIfRevoked(): void {
+  #logIfRevoked(): void {
     if (this.certificates.isOwnRevoked)
       this.#log.error(
         {},
@@ -154,14 +154,14 @@ export class TlsMembership implements Membership {
     };
   }
 
-  #known(socket: TLSSocket): Known {
-    const known = knownAt(socket, this.identities);
+  #known(socket: TLSSocket): PeerIdentity {
+    const known = identifyBySpiffeId(socket, this.identities);
     if ('caller' in known && this.certificates.admits(socket)) return known;
     return 'unknown' in known ? known : { unknown: `its certificate, of ${known.caller.name}, is revoked` };
   }
 
   /** Identifies the peer at the port for members. Throws unless it is a member. */
-  #member(socket: TLSSocket): Known {
+  #member(socket: TLSSocket): PeerIdentity {
     const known = this.#known(socket);
     if ('unknown' in known) throw new Error(known.unknown);
     if (isMember(known.caller.role)) return known;
@@ -171,7 +171,7 @@ export class TlsMembership implements Membership {
   }
 
   /** Identifies the peer at the port for clients, and logs a refused certificate. */
-  #client(socket: TLSSocket): Known {
+  #client(socket: TLSSocket): PeerIdentity {
     const known = this.#knownAsClient(socket);
     // A missing certificate is not logged, because health probes never have one.
     if ('caller' in known || known.unknown === SHOWED_NONE || this.#logged.has(socket)) return known;
@@ -183,7 +183,7 @@ export class TlsMembership implements Membership {
     return known;
   }
 
-  #knownAsClient(socket: TLSSocket): Known {
+  #knownAsClient(socket: TLSSocket): PeerIdentity {
     if (this.#mayBeAnybody && !hasCertificate(socket)) return { caller: ANONYMOUS };
     const known = this.#known(socket);
     if ('unknown' in known || !isMember(known.caller.role)) return known;
@@ -227,21 +227,21 @@ export class TlsMembership implements Membership {
 /** Authorizes a call whose `identity` is a `PeerIdentity`. Throws PERMISSION_DENIED if the call is not allowed. */
 export function admitKnown({ path, identity }: CallHead, rights: Rights): Caller | undefined {
   if (isOpen(path)) return undefined;
-  const known = identity as Known;
+  const known = identity as PeerIdentity;
   if ('caller' in known) return requireRight(known.caller, path, rights);
   throw new SynodError('PERMISSION_DENIED', `the caller is unknown: ${known.unknown}; ${allowedText(path, rights)}`);
 }
 
 /** Identifies the peer by the SPIFFE id in its certificate. */
-export function knownAt(socket: TLSSocket, identities: Identities): Known {
-  return knownBy(socket, ({ subjectaltname }) => identities.read(subjectaltname));
+export function identifyBySpiffeId(socket: TLSSocket, identities: Identities): PeerIdentity {
+  return identifyPeer(socket, ({ subjectaltname }) => identities.read(subjectaltname));
 }
 
 /**
  * Checks that the peer's certificate is valid, and then calls `read`, which returns its owner or the reason why it has
  * none.
  */
-export function knownBy(socket: TLSSocket, read: (certificate: PeerCertificate) => Caller | string): Known {
+export function identifyPeer(socket: TLSSocket, read: (certificate: PeerCertificate) => Caller | string): PeerIdentity {
   if (!hasCertificate(socket)) return { unknown: SHOWED_NONE };
   if (!socket.authorized) {
     const code = String(socket.authorizationError);

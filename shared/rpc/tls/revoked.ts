@@ -7,7 +7,7 @@ import { SynodError } from '../../base/errors.ts';
 import { namesIn } from './identity.ts';
 
 /** The fields of a certificate by which it can be revoked, named as in `PeerCertificate`. */
-export interface Shown {
+export interface CertificateIds {
   readonly subjectaltname?: string | undefined;
   /** The serial number in hex. */
   readonly serialNumber: string;
@@ -18,7 +18,7 @@ const LINE = /^Revoked: +(?:(?<id>spiffe:\/\/[a-z0-9._-]+(?:\/[\w.-]+)+)|serial 
  * Matches any line that looks like an attempted revocation, to catch typos. Base64 lines never match, because they have
  * no colon or space.
  */
-const MEANT = /^revoke\w*[:\s]/i;
+const LOOKS_LIKE_REVOCATION = /^revoke\w*[:\s]/i;
 
 /** The line that revokes all certificates with this SPIFFE id. */
 export function idLine(id: string): string {
@@ -36,7 +36,7 @@ export function serialLine(serial: string): string {
 /**
  * Returns the revocations in a file's text, normalized as by `idLine` and `serialLine`. Malformed lines are skipped.
  */
-export function soundLines(text: string): string[] {
+export function validRevocations(text: string): string[] {
   return linesOf(text).flatMap((line) => {
     const { id, serial } = LINE.exec(line)?.groups ?? {};
     if (id !== undefined) return [idLine(id)];
@@ -46,8 +46,8 @@ export function soundLines(text: string): string[] {
 
 /** Returns the revocations in a file's text. Throws FAILED_PRECONDITION for a malformed line. */
 export function revokedIn(text: string, file: string): string[] {
-  const at = linesOf(text).findIndex((line) => MEANT.test(line) && !LINE.test(line));
-  if (at < 0) return soundLines(text);
+  const at = linesOf(text).findIndex((line) => LOOKS_LIKE_REVOCATION.test(line) && !LINE.test(line));
+  if (at < 0) return validRevocations(text);
   throw new SynodError(
     'FAILED_PRECONDITION',
     `line ${at + 1} of ${file} is malformed: write "Revoked: spiffe://CLUSTER/ROLE/NAME" or "Revoked: serial HEX", or begin a comment with #`,
@@ -62,11 +62,11 @@ function linesOf(text: string): string[] {
   return text.split('\n').map((line) => line.replace(/^\xEF\xBB\xBF/, '').trim());
 }
 
-export function shownOf({ subjectAltName, serialNumber }: X509Certificate): Shown {
+export function certificateIds({ subjectAltName, serialNumber }: X509Certificate): CertificateIds {
   return { subjectaltname: subjectAltName, serialNumber };
 }
 
-export function isRevoked(list: ReadonlySet<string>, { subjectaltname = '', serialNumber }: Shown): boolean {
+export function isRevoked(list: ReadonlySet<string>, { subjectaltname = '', serialNumber }: CertificateIds): boolean {
   if (list.has(serialLine(serialNumber))) return true;
   return namesIn(subjectaltname).some(({ kind, value }) => kind === 'URI' && list.has(idLine(value)));
 }

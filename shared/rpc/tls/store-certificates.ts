@@ -16,8 +16,8 @@ import { peerOf } from '../server/socket.ts';
 import { Certificates } from './certificates.ts';
 import { asAnchors, warnOfExpiry } from './chain.ts';
 import type { Identities } from './identity.ts';
-import { admitKnown, knownBy, SHOWED_NONE } from './membership.ts';
-import type { Known } from './membership.ts';
+import { admitKnown, identifyPeer, SHOWED_NONE } from './membership.ts';
+import type { PeerIdentity } from './membership.ts';
 
 /**
  * The values of `etcd.clients`:
@@ -96,7 +96,7 @@ export class StoreCertificates {
     return { ...server, ca: asAnchors(ca), requestCert: true, rejectUnauthorized: false };
   }
 
-  #identify(socket: TLSSocket): Known {
+  #identify(socket: TLSSocket): PeerIdentity {
     const known = this.#known(socket);
     if ('caller' in known) return known;
     if (known.unknown === SHOWED_NONE)
@@ -105,9 +105,9 @@ export class StoreCertificates {
     return known;
   }
 
-  #known(socket: TLSSocket): Known {
+  #known(socket: TLSSocket): PeerIdentity {
     if (this.#config['etcd.ca'] === undefined) return { unknown: SHOWED_NONE };
-    const known = knownBy(socket, ({ subject, subjectaltname }) => {
+    const known = identifyPeer(socket, ({ subject, subjectaltname }) => {
       // `etcd.ca` may include the cluster's own CA. Keep the restricted roles of its certificates, so that a reader
       // cannot write and a tenant cannot use every store.
       const own = this.#identities?.read(subjectaltname);

@@ -9,8 +9,8 @@ import type { Caller } from '../../wire/codec/header.ts';
 import type { SecuredServer } from '../serve.ts';
 import { asAnchors, certificatesInPem } from './chain.ts';
 import type { Identities } from './identity.ts';
-import { knownBy } from './membership.ts';
-import type { Known } from './membership.ts';
+import { identifyPeer } from './membership.ts';
+import type { PeerIdentity } from './membership.ts';
 import { clientNamedIn } from './store-certificates.ts';
 
 /**
@@ -41,7 +41,7 @@ export function securePrivately(
   store: PrivateStore,
   cluster: ClusterTls | undefined,
 ): SecuredServer {
-  const identify = (socket: TLSSocket): Known => {
+  const identify = (socket: TLSSocket): PeerIdentity => {
     const ca = store.ca();
     const hasAuthority = ca !== undefined;
     // Check for a tenant certificate first. The store's CA may be the cluster's CA, and tenants of other stores must
@@ -49,8 +49,8 @@ export function securePrivately(
     const named = cluster?.identities.read(socket.getPeerCertificate().subjectaltname);
     const isTenant = typeof named === 'object' && named.role === 'tenant';
     if (hasAuthority && !isTenant && isSignedBy(socket, ca))
-      return knownBy(socket, ({ subject }) => clientNamedIn(subject));
-    const known = (hasAuthority && cluster !== undefined ? cluster.secured : usual).identify(socket) as Known;
+      return identifyPeer(socket, ({ subject }) => clientNamedIn(subject));
+    const known = (hasAuthority && cluster !== undefined ? cluster.secured : usual).identify(socket) as PeerIdentity;
     if ('unknown' in known) return known;
     const tenant = asTenantOf(store.name, known.caller);
     if (tenant !== undefined) return { caller: tenant };

@@ -1,7 +1,7 @@
 /** Goal: a learner that is ahead makes acceptors pause (R17). Method: real acceptors on loopback. */
 import { afterEach, expect, test } from '@jest/globals';
 import type { Configuration } from '../../../shared/membership/configuration.ts';
-import { Hearsay } from '../../../shared/host/discovery/hearsay.ts';
+import { ConfigurationFinder } from '../../../shared/host/discovery/hearsay.ts';
 import { freePorts } from '../../support/ports.ts';
 import { until } from '../../support/until.ts';
 import { firstOf } from '../../support/configurations.ts';
@@ -39,7 +39,7 @@ test('a listed learner that names a later configuration makes an acceptor pause,
 test('at most four configurations are checked at once on the word of learners', async () => {
   const [one] = await formed();
   const looked = new Set<number>();
-  const hearsay = new Hearsay(one!.acceptor.host, new Map(), () => undefined);
+  const hearsay = new ConfigurationFinder(one!.acceptor.host, new Map(), () => undefined);
   const watched = (number: number): Configuration => ({
     ...firstOf(),
     id: String(number),

@@ -6,7 +6,7 @@ import { once } from 'node:events';
 import { join } from 'node:path';
 import { afterEach, expect, test } from '@jest/globals';
 import { realClock } from '../../../shared/process/clock.ts';
-import type { Said } from '../../../shared/host/discovery/arrival.ts';
+import type { MemberStatus } from '../../../shared/host/discovery/arrival.ts';
 import { OwnAddress } from '../../../shared/host/discovery/own-address.ts';
 import { writeHeader } from '../../../shared/wire/codec/header.ts';
 import type { Header } from '../../../shared/wire/codec/header.ts';
@@ -131,15 +131,15 @@ test('the same start of a learner, and another learner, do not wait (negative co
 const SELF: Header = { cluster: 'c', configuration: '', role: 'learner', id: 2, incarnation: 'aa'.repeat(8) };
 const OTHER = { incarnation: 'bb'.repeat(8) };
 
-function said(change: Partial<Header>, failedChecks: string[] = []): Said {
+function said(change: Partial<Header>, failedChecks: string[] = []): MemberStatus {
   return { header: writeHeader({ ...SELF, ...change }), process: { notReady: failedChecks, failedChecks }, links: [] };
 }
 
 /** Gives these answers in turn; undefined is silence. Returns the reasons to end. */
-async function refusalsAfter(...answers: (Said | undefined)[]): Promise<string[]> {
+async function refusalsAfter(...answers: (MemberStatus | undefined)[]): Promise<string[]> {
   const clock = new ManualClock();
   const refusals: string[] = [];
-  let answer: Said | undefined;
+  let answer: MemberStatus | undefined;
   const own = new OwnAddress({
     header: SELF,
     address: () => 'there:1',

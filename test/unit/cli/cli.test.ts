@@ -35,7 +35,7 @@ import {
   writeConfigurations,
 } from '../../../shared/journal/index.ts';
 import { realClock } from '../../../shared/process/clock.ts';
-import { openFolder } from '../../../shared/process/disk.ts';
+import { openDirectoryDisk } from '../../../shared/process/disk.ts';
 import { service } from '../../../shared/rpc/methods.ts';
 import { serve } from '../../../shared/rpc/serve.ts';
 import { VERSION } from '../../../shared/process/version.ts';
@@ -761,7 +761,7 @@ describe('operating', () => {
   test('journal verify names the owner of a journal that is refused', async () => {
     const folder = mkdtempSync(join(tmpdir(), 'synod-cli-'));
     cleanups.push(() => rmSync(folder, { recursive: true }));
-    const disk = await openFolder(folder);
+    const disk = await openDirectoryDisk(folder);
     const owner = { cluster: 'c1', configuration: 'c2', role: 'acceptor', id: 3 };
     await markBegun(disk, await openDiskIdentity(disk, owner, () => 'd7'.repeat(16)));
     writeFileSync(join(folder, '0000000000.seg'), Buffer.alloc(16_384));
@@ -773,7 +773,7 @@ describe('operating', () => {
   test('journal verify refuses, as a start does, a journal that is gone or belongs to another disk', async () => {
     const folder = mkdtempSync(join(tmpdir(), 'synod-cli-'));
     cleanups.push(() => rmSync(folder, { recursive: true }));
-    const disk = await openFolder(folder);
+    const disk = await openDirectoryDisk(folder);
     const owner = { cluster: 'c1', configuration: 'c2', role: 'acceptor', id: 3 };
     const diskIdentity = await openDiskIdentity(disk, owner, () => 'd7'.repeat(16));
     const verified = () => synodctl(['journal', 'verify', folder]).then(({ code, err }) => `${code} ${err.join()}`);
@@ -787,7 +787,7 @@ describe('operating', () => {
   test('journal verify does not judge a journal that a start does not read (R17)', async () => {
     const folder = mkdtempSync(join(tmpdir(), 'synod-cli-'));
     cleanups.push(() => rmSync(folder, { recursive: true }));
-    const disk = await openFolder(folder);
+    const disk = await openDirectoryDisk(folder);
     const owner = { cluster: JOURNAL.cluster, configuration: 'c2', role: 'acceptor', id: JOURNAL.acceptor };
     await openDiskIdentity(disk, owner, () => JOURNAL.disk);
     const verified = () => synodctl(['journal', 'verify', folder]).then(({ code, err }) => `${code} ${err.join()}`);
@@ -803,7 +803,7 @@ describe('operating', () => {
   test('journal verify names the segments of a later configuration as the folder does', async () => {
     const folder = mkdtempSync(join(tmpdir(), 'synod-cli-'));
     cleanups.push(() => rmSync(folder, { recursive: true }));
-    const disk = await openFolder(folder);
+    const disk = await openDirectoryDisk(folder);
     await (await openJournalOn(partOf(disk, 2))).journal.close();
     const name = 'configuration-2.0000000000.seg';
     const printed = async () => (await synodctl(['journal', 'verify', folder])).out.join('\n');
@@ -820,9 +820,9 @@ describe('operating', () => {
     cleanups.push(() => rmSync(root, { recursive: true }));
     const [folder, other] = [join(root, 'own'), join(root, 'other')];
     const owner = { cluster: JOURNAL.cluster, configuration: 'c2', role: 'acceptor', id: JOURNAL.acceptor };
-    const disk = await openFolder(folder);
+    const disk = await openDirectoryDisk(folder);
     await openDiskIdentity(disk, owner, () => JOURNAL.disk);
-    await openDiskIdentity(await openFolder(other), owner, () => 'd7'.repeat(16));
+    await openDiskIdentity(await openDirectoryDisk(other), owner, () => 'd7'.repeat(16));
     await (await openJournalOn(disk)).journal.close();
     mkdirSync(join(folder, 'journal'));
     expect((await synodctl(['journal', 'verify', folder])).code).toBe(0);

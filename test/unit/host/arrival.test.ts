@@ -5,23 +5,23 @@
 import { beforeEach, describe, expect, test } from '@jest/globals';
 import { SynodError } from '../../../shared/base/errors.ts';
 import { Arrival } from '../../../shared/host/discovery/arrival.ts';
-import type { Asked, Said } from '../../../shared/host/discovery/arrival.ts';
+import type { StatusSource, MemberStatus } from '../../../shared/host/discovery/arrival.ts';
 import { Role } from '../../../shared/wire/gen/synod/v1/common.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 import { silentLog } from '../../support/silent-log.ts';
 
 const { ROLE_ACCEPTOR, ROLE_PROPOSER, ROLE_LEARNER } = Role;
-type Link = Said['links'][number];
+type Link = MemberStatus['links'][number];
 
 let clock: ManualClock;
 /** By `proposer 1`; undefined: it does not answer. */
-let says: Map<string, Said | undefined>;
+let says: Map<string, MemberStatus | undefined>;
 /** Whom this member reaches, by role and id. */
 let reached: Map<string, boolean>;
 let reachesAcceptors: boolean;
 
 const link = (role: Role, id: number, connected = true, heardMsAgo = 0): Link => ({ role, id, connected, heardMsAgo });
-const said = (links: Link[], notReady: string[] = []): Said => ({ process: { notReady }, links });
+const said = (links: Link[], notReady: string[] = []): MemberStatus => ({ process: { notReady }, links });
 
 beforeEach(() => {
   clock = new ManualClock();
@@ -39,11 +39,12 @@ function start(role: 'acceptor' | 'proposer' | 'learner', id: number, others = (
     isPatient: role === 'acceptor',
     reachesAcceptors: () => reachesAcceptors,
     others: () =>
-      [...others()].map(([name, answer]): Asked => {
+      [...others()].map(([name, answer]): StatusSource => {
         const [who = '', number] = name.split(' ');
         const gone = new SynodError('UNAVAILABLE', 'nobody listens there');
-        const status = (): Promise<Said> => (answer === undefined ? Promise.reject(gone) : Promise.resolve(answer));
-        return { role: who as Asked['role'], id: Number(number), status };
+        const status = (): Promise<MemberStatus> =>
+          answer === undefined ? Promise.reject(gone) : Promise.resolve(answer);
+        return { role: who as StatusSource['role'], id: Number(number), status };
       }),
     reaches: (toRole, to) => reached.get(`${toRole} ${to}`),
   });
@@ -93,7 +94,7 @@ describe('a proposer that started again', () => {
       'a learner reaches no proposer at all',
       [['learner 1', { ...said([]), proposers: [link(ROLE_PROPOSER, 1, false), link(ROLE_PROPOSER, 2, false)] }]],
     ],
-  ] as [string, [string, Said | undefined][]][])('waits for nobody where %s', async (_, others) => {
+  ] as [string, [string, MemberStatus | undefined][]][])('waits for nobody where %s', async (_, others) => {
     says = new Map(others);
     const arrival = start('proposer', 2);
     await pass();
@@ -176,7 +177,7 @@ test('all members that start at once are ready, in any order', async () => {
   // Each sees the others as not ready, out of reach and without connections: as after a power cut.
   const arrivals = new Map<string, Arrival>();
   const everybody = ['acceptor 1', 'acceptor 2', 'proposer 1', 'proposer 2', 'learner 1', 'learner 2'];
-  const now = (): Map<string, Said> =>
+  const now = (): Map<string, MemberStatus> =>
     new Map(
       everybody.map((name) => {
         const missing = arrivals.get(name)?.check() ?? 'starts';
@@ -185,7 +186,7 @@ test('all members that start at once are ready, in any order', async () => {
     );
   for (const name of everybody) {
     const [role = '', id] = name.split(' ');
-    const others = (): Map<string, Said> =>
+    const others = (): Map<string, MemberStatus> =>
       new Map([...now()].filter(([other]) => other !== name && other.startsWith(role)));
     arrivals.set(name, start(role as 'acceptor', Number(id), others));
   }
@@ -194,7 +195,10 @@ test('all members that start at once are ready, in any order', async () => {
 });
 
 test('what another member says at the address of the one that is asked counts as no answer', async () => {
-  const from = (id: number): Said => ({ ...said([]), header: { role: ROLE_ACCEPTOR, id } as Said['header'] });
+  const from = (id: number): MemberStatus => ({
+    ...said([]),
+    header: { role: ROLE_ACCEPTOR, id } as MemberStatus['header'],
+  });
   says.set('acceptor 1', from(3));
   const arrival = start('acceptor', 2);
   await pass();

@@ -6,7 +6,7 @@ import { beforeEach, describe, expect, test } from '@jest/globals';
 import { SynodError } from '../../../shared/base/errors.ts';
 import { DnsDirectory, FixedDirectory, NoAnswer } from '../../../shared/host/discovery/directory.ts';
 import { memberNumber } from '../../../shared/process/config/values.ts';
-import type { Named } from '../../../shared/host/discovery/directory.ts';
+import type { DnsMember } from '../../../shared/host/discovery/directory.ts';
 import { fullNames, readSearch } from '../../../shared/host/discovery/dns-lookup.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 
@@ -16,7 +16,7 @@ const INTERVAL = 2_000;
 const MISSED = 5;
 
 let clock: ManualClock;
-let answer: () => readonly Named[] | Promise<readonly Named[]>;
+let answer: () => readonly DnsMember[] | Promise<readonly DnsMember[]>;
 let told: [number, string | undefined][];
 let lines: string[];
 let said: [string, object][];
@@ -42,7 +42,7 @@ beforeEach(() => {
   directory = new DnsDirectory(NAME, 'learner', options);
 });
 
-const member = (id: number, ...ips: string[]): Named => ({
+const member = (id: number, ...ips: string[]): DnsMember => ({
   target: `synod-learner-${id}.synod-learner.default.svc.cluster.local`,
   addresses: ips.map((ip) => `${ip}:7301`),
 });
@@ -52,9 +52,9 @@ const nobody = (): never => {
 };
 
 /** One question, and what follows from its answer. */
-async function look(...found: Named[]): Promise<void> {
+async function look(...found: DnsMember[]): Promise<void> {
   answer = () => found;
-  await directory.look();
+  await directory.poll();
 }
 
 /** Watches, after the first question, to which nobody is the answer. */
@@ -77,10 +77,10 @@ describe('a directory of members that DNS names', () => {
 
   test('has asked only once DNS answers, even if that names nobody', async () => {
     answer = () => Promise.reject(new NoAnswer('UNAVAILABLE', 'ETIMEOUT'));
-    await directory.look();
+    await directory.poll();
     expect(directory.isAsked).toBe(false);
     answer = nobody;
-    await directory.look();
+    await directory.poll();
     expect(directory.isAsked).toBe(true);
   });
 
@@ -91,7 +91,7 @@ describe('a directory of members that DNS names', () => {
       asked++;
       return [member(1, '10.0.0.1')];
     };
-    await directory.look();
+    await directory.poll();
     for (let i = 0; i < 3; i++) {
       clock.advance(INTERVAL);
       // A question is answered after a turn of its own.
@@ -146,7 +146,7 @@ describe('a directory of members that DNS names', () => {
     await look(member(1, '10.0.0.1'), member(2, '10.0.0.2'));
     const before = lines.length;
     answer = nobody;
-    for (let i = 0; i < 10 * MISSED; i++) await directory.look();
+    for (let i = 0; i < 10 * MISSED; i++) await directory.poll();
     expect(lines.slice(before)).toEqual(['DNS does not say where every learner is; those that are known stay']);
     expect(directory.trouble).toBe('dns:synod-learner:grpc: DNS has no SRV record of x');
     for (let i = 0; i < 10 * MISSED; i++) await look();
@@ -184,7 +184,7 @@ describe('a directory of members that DNS names', () => {
     await watch();
     for (let i = 0; i < 3 * MISSED; i++) {
       answer = nobody;
-      await directory.look();
+      await directory.poll();
     }
     for (let i = 1; i < MISSED; i++) await look(member(1, '10.0.0.1'));
     expect(directory.isSettled).toBe(false);
@@ -254,7 +254,7 @@ describe('a directory of members that DNS names', () => {
 
   test('leaves out names without a number, and the second of two with one number, and says so once', async () => {
     await watch();
-    const odd: Named[] = [
+    const odd: DnsMember[] = [
       { target: 'synod-learner-0.x', addresses: ['10.0.0.7:1'] },
       { target: '10-244-0-5.x', addresses: ['10.0.0.8:1'] },
       { target: 'learner.x', addresses: ['10.0.0.9:1'] },

@@ -7,7 +7,7 @@ import { connect as connectHttp2 } from 'node:http2';
 import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals';
 import { Peers } from '../../../services/acceptor/grpc/peers.ts';
 import { SynodError } from '../../../shared/base/errors.ts';
-import type { Asked } from '../../../shared/host/discovery/arrival.ts';
+import type { StatusSource } from '../../../shared/host/discovery/arrival.ts';
 import { Faults } from '../../../shared/rpc/faults/faults.ts';
 import { connect } from '../../../shared/rpc/connection.ts';
 import type { Method } from '../../../shared/rpc/methods.ts';
@@ -44,7 +44,7 @@ let disk: true | string;
 let deeds: string[];
 let audited: object[];
 let clock: ManualClock;
-let others: Asked[];
+let others: StatusSource[];
 
 beforeEach(async () => {
   others = [];
@@ -249,40 +249,40 @@ describe('another member, as a role sees it', () => {
   });
 
   test('a failure is logged once, whatever its words, until the member works again', () => {
-    member.fails(new SynodError('UNAVAILABLE', 'the connection is refused'));
-    member.fails(new SynodError('UNAVAILABLE', 'no connection in time'));
+    member.recordFailure(new SynodError('UNAVAILABLE', 'the connection is refused'));
+    member.recordFailure(new SynodError('UNAVAILABLE', 'no connection in time'));
     expect(member.trouble).toBe('no connection in time');
-    member.works();
-    member.works();
+    member.recordSuccess();
+    member.recordSuccess();
     expect(member.trouble).toBeUndefined();
-    member.fails(new SynodError('UNAVAILABLE', 'the connection is refused'));
+    member.recordFailure(new SynodError('UNAVAILABLE', 'the connection is refused'));
     const down = 'warn: not connected to acceptor 2';
     expect(lines).toEqual([down, 'info: connected to acceptor 2', down]);
   });
 
   test('a stream that ends and is opened again at once is not worth a line', () => {
-    member.works();
-    member.lost(new SynodError('UNAVAILABLE', 'a stream ends after about 60 minutes'));
+    member.recordSuccess();
+    member.recordDisconnect(new SynodError('UNAVAILABLE', 'a stream ends after about 60 minutes'));
     expect(member.trouble).toContain('60 minutes');
-    member.works();
+    member.recordSuccess();
     expect(lines).toEqual([]);
   });
 
   test('a member that was closed says nothing more', () => {
     member.close();
-    member.fails(new SynodError('CANCELLED', 'the call was cut off'));
+    member.recordFailure(new SynodError('CANCELLED', 'the call was cut off'));
     expect(lines).toEqual([]);
   });
 
   test('a member that refuses this one because of a setting is an error in the log', () => {
-    member.fails(new SynodError('FAILED_PRECONDITION', 'this is cluster "other"'));
+    member.recordFailure(new SynodError('FAILED_PRECONDITION', 'this is cluster "other"'));
     expect(lines).toEqual(['error: not connected to acceptor 2']);
   });
 
   test('a status shows how long ago the member last answered', () => {
     const row = { role: Role.ROLE_ACCEPTOR, id: 2, address: '127.0.0.1:9', queuedBytes: 0 };
     expect(member.link(false)).toEqual({ ...row, connected: false, heardMsAgo: undefined });
-    member.heard();
+    member.recordMessage();
     clock.advance(30);
     expect(member.link(true, 5)).toEqual({ ...row, connected: true, heardMsAgo: 30, queuedBytes: 5 });
   });

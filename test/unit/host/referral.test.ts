@@ -5,31 +5,31 @@
 import { expect, test } from '@jest/globals';
 import { namesThisHost } from '../../../shared/rpc/server/socket.ts';
 import { FLAG, FRAME } from '../../../shared/rpc/server/frames.ts';
-import type { Asked } from '../../../shared/host/discovery/arrival.ts';
+import type { StatusSource } from '../../../shared/host/discovery/arrival.ts';
 import { Referral } from '../../../shared/host/discovery/referral.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 import { FakeCaller, makeHub } from '../../support/fake-caller.ts';
 import { field, frame, headers } from '../../support/raw-client.ts';
 import { ECHO } from '../rpc/server/routes.ts';
 
-const saying = (...notReady: string[]): Asked => ({
+const saying = (...notReady: string[]): StatusSource => ({
   role: 'learner',
   id: 2,
   status: () => Promise.resolve({ process: { notReady }, links: [] }),
 });
 const READY = saying();
 const NOT_READY = saying('no quorum');
-const SILENT: Asked = { ...READY, status: () => Promise.reject(new Error('no answer')) };
+const SILENT: StatusSource = { ...READY, status: () => Promise.reject(new Error('no answer')) };
 
 /** Lets seconds pass at a learner, and says how often it has referred its clients so far. */
-function learner(others: readonly Asked[]): (seconds: number, isReady: boolean) => Promise<number> {
+function learner(others: readonly StatusSource[]): (seconds: number, isReady: boolean) => Promise<number> {
   const clock = new ManualClock();
   let count = 0;
   const referral = new Referral({ role: 'learner', others: () => others, clock, refer: () => count++ });
   return async (seconds, isReady) => {
     for (let i = 0; i < seconds; i++) {
       clock.advance(1_000);
-      await referral.look(isReady);
+      await referral.update(isReady);
     }
     return count;
   };
@@ -69,7 +69,7 @@ test('clients that had to stay go when another member becomes ready', async () =
 });
 
 test('clients stay if the member becomes ready while it asks the others', async () => {
-  const status: Asked['status'] = async (ms) => {
+  const status: StatusSource['status'] = async (ms) => {
     await pass(1, true);
     return READY.status(ms);
   };

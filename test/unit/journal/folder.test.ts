@@ -7,9 +7,9 @@ import * as fs from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Journal } from '../../../shared/journal/port.ts';
-import { openFolder, readFolder } from '../../../shared/process/disk.ts';
+import { openDirectoryDisk, readDirectoryDisk } from '../../../shared/process/disk.ts';
 import { until } from '../../support/until.ts';
-import { lockFolder } from '../../../shared/process/folder-lock.ts';
+import { lockDirectory } from '../../../shared/process/folder-lock.ts';
 import { verifyJournal } from '../../../shared/journal/index.ts';
 import { entry, open, positions, range } from './support.ts';
 
@@ -33,7 +33,7 @@ function synced(journal: Journal): Promise<void> {
 
 describe('a journal in a real folder', () => {
   test('writes, rotates, trims, and is found again', async () => {
-    const disk = await openFolder(join(folder, 'a', 'b'));
+    const disk = await openDirectoryDisk(join(folder, 'a', 'b'));
     const { journal } = await open(disk, { head: () => [entry(1)] });
     for (let i = 0; i < 60; i++) {
       journal.append(entry(i, i % 7 === 0 ? 3500 : 200));
@@ -43,7 +43,7 @@ describe('a journal in a real folder', () => {
     await journal.trim(40);
     expect(journal.first).toBeGreaterThan(0);
     // The mark with which a trim begins.
-    expect((await verifyJournal(readFolder(join(folder, 'a', 'b')))).verdict.kind).toBe('clean');
+    expect((await verifyJournal(readDirectoryDisk(join(folder, 'a', 'b')))).verdict.kind).toBe('clean');
     await journal.close();
     const again = await open(disk, { create: false });
     expect(again.verdict).toEqual({ kind: 'clean' });
@@ -56,8 +56,8 @@ describe('a journal in a real folder', () => {
   });
 
   test('verify never takes a journal that is being written for a damaged one', async () => {
-    const { journal } = await open(await openFolder(folder), { head: () => [entry(1)] });
-    const reader = readFolder(folder);
+    const { journal } = await open(await openDirectoryDisk(folder), { head: () => [entry(1)] });
+    const reader = readDirectoryDisk(folder);
     let looks = 0;
     const looking = (async () => {
       for (; looks < 30; looks++) expect((await verifyJournal(reader)).verdict).not.toMatchObject({ kind: 'refused' });
@@ -74,7 +74,7 @@ describe('a journal in a real folder', () => {
   }, 30_000);
 
   test('a file that was closed does not touch the file that has its descriptor now', async () => {
-    const disk = await openFolder(folder);
+    const disk = await openDirectoryDisk(folder);
     const old = await disk.open('old', 'create');
     await old.close();
     const other = await disk.open('other', 'create');
@@ -88,11 +88,11 @@ describe('a journal in a real folder', () => {
 
   test('a folder that others can write, or that is a file, is refused', async () => {
     fs.chmodSync(folder, 0o770);
-    await expect(openFolder(folder)).rejects.toThrow(/written by its group.*mode 770.*chmod go-w/);
+    await expect(openDirectoryDisk(folder)).rejects.toThrow(/written by its group.*mode 770.*chmod go-w/);
     fs.chmodSync(folder, 0o700);
-    await openFolder(folder);
+    await openDirectoryDisk(folder);
     fs.writeFileSync(join(folder, 'file'), '');
-    await expect(openFolder(join(folder, 'file'))).rejects.toMatchObject({ code: 'FAILED_PRECONDITION' });
+    await expect(openDirectoryDisk(join(folder, 'file'))).rejects.toMatchObject({ code: 'FAILED_PRECONDITION' });
   });
 });
 
@@ -107,10 +107,10 @@ async function holder(name: string): Promise<ChildProcess> {
 
 describe('the lock of a folder', () => {
   test('a second taker is refused until the first lets go', async () => {
-    const first = await lockFolder(folder);
-    await expect(lockFolder(folder)).rejects.toThrow(/another process uses the data directory .*stop it first/);
+    const first = await lockDirectory(folder);
+    await expect(lockDirectory(folder)).rejects.toThrow(/another process uses the data directory .*stop it first/);
     await first.release();
-    const second = await lockFolder(folder);
+    const second = await lockDirectory(folder);
     await second.release();
     expect(fs.readdirSync(folder)).toEqual([]);
   });
@@ -118,23 +118,23 @@ describe('the lock of a folder', () => {
   test('another process holds it until it is gone, however it ends', async () => {
     const child = await holder('lock.00.sock');
     try {
-      await expect(lockFolder(folder)).rejects.toThrow(/another process/);
+      await expect(lockDirectory(folder)).rejects.toThrow(/another process/);
       // A stopped process still holds it: it may go on at any time.
       child.kill('SIGSTOP');
-      await expect(lockFolder(folder)).rejects.toThrow(/another process/);
+      await expect(lockDirectory(folder)).rejects.toThrow(/another process/);
     } finally {
       child.kill('SIGKILL');
       await once(child, 'exit');
     }
     expect(fs.readdirSync(folder)).toEqual(['lock.00.sock']);
-    const lock = await lockFolder(folder);
+    const lock = await lockDirectory(folder);
     expect(fs.existsSync(join(folder, 'lock.00.sock'))).toBe(false);
     await lock.release();
   });
 
   test("a socket that root makes belongs to the folder's owner, who must be able to find it dead", async () => {
     if (process.getuid?.() === 0) fs.chownSync(folder, 65_534, 65_534);
-    const lock = await lockFolder(folder);
+    const lock = await lockDirectory(folder);
     const [name = ''] = fs.readdirSync(folder);
     const { uid, mode } = fs.statSync(join(folder, name));
     await lock.release();
@@ -143,17 +143,17 @@ describe('the lock of a folder', () => {
 
   test('of many that start at once at most one goes on', async () => {
     for (let round = 0; round < 5; round++) {
-      const locks = await Promise.allSettled(range(0, 6).map(() => lockFolder(folder)));
+      const locks = await Promise.allSettled(range(0, 6).map(() => lockDirectory(folder)));
       const held = locks.filter((lock) => lock.status === 'fulfilled');
       expect(held.length).toBeLessThanOrEqual(1);
       for (const lock of held) await lock.value.release();
     }
-    await (await lockFolder(folder)).release();
+    await (await lockDirectory(folder)).release();
   });
 
   test('whoever holds it is told when its socket is gone', async () => {
     const lost: string[] = [];
-    const lock = await lockFolder(folder, (reason) => lost.push(reason));
+    const lock = await lockDirectory(folder, (reason) => lost.push(reason));
     const socket = join(folder, fs.readdirSync(folder)[0]!);
     fs.rmSync(socket);
     await until(() => lost.length > 0);
@@ -162,7 +162,7 @@ describe('the lock of a folder', () => {
   });
 
   test('one that another start has taken for dead gives up', async () => {
-    const locking = lockFolder(folder);
+    const locking = lockDirectory(folder);
     fs.rmSync(join(folder, fs.readdirSync(folder)[0]!));
     await expect(locking).rejects.toThrow('another process uses the data directory');
   });
@@ -170,8 +170,8 @@ describe('the lock of a folder', () => {
   test('a path that is longer than a socket address is locked all the same', async () => {
     const deep = join(folder, 'x'.repeat(120));
     fs.mkdirSync(deep);
-    const first = await lockFolder(deep);
-    await expect(lockFolder(deep)).rejects.toThrow(/another process/);
+    const first = await lockDirectory(deep);
+    await expect(lockDirectory(deep)).rejects.toThrow(/another process/);
     await first.release();
     expect(fs.readdirSync(deep)).toEqual([]);
   });

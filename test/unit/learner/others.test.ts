@@ -16,7 +16,7 @@ import type { LearnerNode } from '../../../services/learner/node.ts';
 import type { Directory } from '../../../shared/host/discovery/directory.ts';
 import { ListedDirectory } from '../../../shared/host/discovery/listed-directory.ts';
 import { applyChange, NO_MEMBERS } from '../../../shared/membership/member-list.ts';
-import { KeptList } from '../../../shared/process/kept-list.ts';
+import { PersistentList } from '../../../shared/process/kept-list.ts';
 import { MembershipSecret } from '../../../shared/rpc/membership-secret.ts';
 import type { MemberPorts } from '../../../shared/host/member.ts';
 import { STORE_MACHINE } from '../../../shared/kv/command.ts';
@@ -187,7 +187,7 @@ test('any number of learners are forgotten with one write, and rows of no learne
   writeFileSync(join(folder, 'versions.json'), JSON.stringify([...many, [null, 'seats', 1], [2, {}, 1]]));
   const { peers, kept } = learner([2]);
   expect(kept.learners.size).toBe(65_535);
-  const set = jest.spyOn(KeptList.prototype, 'set');
+  const set = jest.spyOn(PersistentList.prototype, 'set');
   peers.versions.keep();
   expect(set.mock.calls).toEqual([[[[2, 'seats', 1]]]]);
   set.mockRestore();

@@ -4,7 +4,7 @@ import type { sendUnaryData } from '@grpc/grpc-js';
 import { afterEach, expect, jest, test } from '@jest/globals';
 import { ProposerLinks } from '../../../services/learner/grpc/proposers.ts';
 import { ClientError } from '../../../shared/client/errors.ts';
-import type { Said } from '../../../shared/host/discovery/arrival.ts';
+import type { MemberStatus } from '../../../shared/host/discovery/arrival.ts';
 import type { Directory, Watcher } from '../../../shared/host/discovery/directory.ts';
 import { Member } from '../../../shared/host/member.ts';
 import type { MemberPorts } from '../../../shared/host/member.ts';
@@ -141,7 +141,7 @@ test.each([
   ['counts otherwise (negative control)', false, true],
 ])('a question to a proposer that fails late %s', async (_, isAnswered, isPartitioned) => {
   const { links, clock, look, find } = learner();
-  const questions: { resolve: (said: Said) => void; reject: (error: Error) => void }[] = [];
+  const questions: { resolve: (said: MemberStatus) => void; reject: (error: Error) => void }[] = [];
   const asked = jest.spyOn(Member.prototype, 'asked').mockReturnValue({
     role: 'proposer',
     id: 2,
@@ -151,7 +151,7 @@ test.each([
   find((await listening(status.OK)).address);
   await until(() => (look(1), questions.length >= 2));
   clock.advance(1_000);
-  if (isAnswered) questions[1]!.resolve({} as Said);
+  if (isAnswered) questions[1]!.resolve({} as MemberStatus);
   await new Promise(setImmediate);
   questions[0]!.reject(new ClientError('DEADLINE_EXCEEDED', 'late', 'none'));
   await new Promise(setImmediate);

@@ -6,7 +6,7 @@ import { Agreement } from '../../../services/learner/compare/agreement.ts';
 import type { Divergence } from '../../../services/learner/compare/agreement.ts';
 import type { LearnerNode } from '../../../services/learner/node.ts';
 import { DISPUTED } from '../../../shared/process/disputed.ts';
-import { KeptList } from '../../../shared/process/kept-list.ts';
+import { PersistentList } from '../../../shared/process/kept-list.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 import { silentLog } from '../../support/silent-log.ts';
 
@@ -43,7 +43,7 @@ test.each([
   after.setLearners(learners.ids.length, learners.isComplete);
   before.compare(2, 'x', 256, mine, mine);
   before.compare(3, 'x', 256, mine, theirs);
-  const kept = new KeptList(undefined, DISPUTED, silentLog);
+  const kept = new PersistentList(undefined, DISPUTED, silentLog);
   const stopping = { agreement: before, followed: { find: () => ({ differing: {} }) }, ended: new Set() };
   keepDivergences(stopping as unknown as LearnerNode, kept);
   kept.set((JSON.parse(JSON.stringify(kept.rows)) as unknown[]).filter(DISPUTED.isRow));

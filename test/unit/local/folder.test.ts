@@ -10,7 +10,7 @@ import { certify } from '../../../services/local/certificates.ts';
 import { claimDirectory, learnersIn } from '../../../services/local/data-directory.ts';
 import type { ClaimedDirectory } from '../../../services/local/data-directory.ts';
 import { openDiskIdentity } from '../../../shared/journal/index.ts';
-import { openFolder } from '../../../shared/process/disk.ts';
+import { openDirectoryDisk } from '../../../shared/process/disk.ts';
 
 const SHAPE = { acceptors: 3, proposers: 2, learners: 2 };
 const OWNER = { cluster: 'test', configuration: '0', role: 'acceptor', id: 1 };
@@ -42,7 +42,7 @@ test.each(NAMES)('a folder that holds only %s is empty for a cluster and for an 
   mkdirSync(join(folder, name));
   await startAndStop();
   mkdirSync(join(folder, 'acceptor-1', name), { recursive: true, mode: 0o700 });
-  const disk = await openFolder(join(folder, 'acceptor-1'));
+  const disk = await openDirectoryDisk(join(folder, 'acceptor-1'));
   await expect(openDiskIdentity(disk, OWNER, () => '0'.repeat(32))).resolves.toMatchObject({ begun: false });
 });
 
@@ -56,7 +56,7 @@ test('a folder gets as many learners as at its first start', async () => {
 test('negative control: a folder that holds a letter is foreign to both', async () => {
   writeFileSync(join(folder, 'letter.txt'), '');
   await expect(claimDirectory(folder, SHAPE, 7000)).rejects.toThrow(/holds other things \(letter\.txt\)/);
-  await expect(openDiskIdentity(await openFolder(folder), OWNER, () => '0'.repeat(32))).rejects.toThrow(
+  await expect(openDiskIdentity(await openDirectoryDisk(folder), OWNER, () => '0'.repeat(32))).rejects.toThrow(
     /holds letter\.txt/,
   );
 });

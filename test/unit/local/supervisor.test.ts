@@ -12,7 +12,7 @@ import { RoleProcess } from '../../../services/local/role-process.ts';
 import { outliveErrors, stopRequest } from '../../../services/local/signals.ts';
 import { inodeOf } from '../../../shared/process/files.ts';
 import { openDiskIdentity, readConfigurations, writeConfigurations } from '../../../shared/journal/index.ts';
-import { openFolder } from '../../../shared/process/disk.ts';
+import { openDirectoryDisk } from '../../../shared/process/disk.ts';
 import { successorOf } from '../../../shared/membership/configuration.ts';
 import { diskOf, firstOf } from '../../support/configurations.ts';
 
@@ -131,7 +131,7 @@ describe('the acceptors of a changed cluster', () => {
 
   /** The folder of an acceptor that knows a configuration with members at these ports. */
   async function store(id: number, cluster: string, ports: Record<number, number>, pinned = 0): Promise<void> {
-    const disk = await openFolder(join(data, `acceptor-${id}`));
+    const disk = await openDirectoryDisk(join(data, `acceptor-${id}`));
     await openDiskIdentity(disk, { cluster, configuration: 'c', role: 'acceptor', id }, () => diskOf(id));
     const members = Object.entries(ports).map(([each, port]) => ({
       acceptor: Number(each),

@@ -2,7 +2,7 @@
 import { describe, expect, test } from '@jest/globals';
 import { z } from 'zod';
 import { learnerSettings } from '../../../services/learner/config.ts';
-import { addressBook, commonSettings, dataFolder, httpAddress } from '../../../shared/host/settings.ts';
+import { addressBook, commonSettings, dataDirectorySetting, httpAddress } from '../../../shared/host/settings.ts';
 import { ConfigError, loadConfig, nearest } from '../../../shared/process/config/load.ts';
 import { durationText, sizeText } from '../../../shared/process/config/units.ts';
 import {
@@ -383,7 +383,7 @@ describe('kinds of settings', () => {
 });
 
 describe('the settings of every role', () => {
-  const role = z.object({ ...commonSettings, ...addressBook, data: dataFolder });
+  const role = z.object({ ...commonSettings, ...addressBook, data: dataDirectorySetting });
   const argv = ['--cluster', 'c1', '--id', '1', '--listen', '127.0.0.1:7101', '--data', 'd'].concat(
     ...['acceptors', 'proposers', 'learners'].map((name) => [`--${name}`, '1=127.0.0.1:7101']),
   );

@@ -3,9 +3,9 @@ import { mkdirSync, mkdtempSync, rmSync, statSync, symlinkSync, writeFileSync } 
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
-import { folderError } from '../../../shared/process/disk-error.ts';
-import { openFolder } from '../../../shared/process/disk.ts';
-import { holdsData, isThere, makeFolder } from '../../../shared/process/files.ts';
+import { directoryError } from '../../../shared/process/disk-error.ts';
+import { openDirectoryDisk } from '../../../shared/process/disk.ts';
+import { holdsData, isThere, makeDirectory } from '../../../shared/process/files.ts';
 import type { Disk } from '../../../shared/base/disk.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'synod-disk-'));
@@ -13,7 +13,7 @@ let disk: Disk;
 beforeAll(async () => {
   mkdirSync(join(folder, 'folder'));
   writeFileSync(join(folder, 'file'), 'x');
-  disk = await openFolder(folder);
+  disk = await openDirectoryDisk(folder);
 });
 afterAll(() => {
   rmSync(folder, { recursive: true });
@@ -42,21 +42,21 @@ test('a file is opened', async () => {
 
 test('a folder is made with those above it, for its owner alone', () => {
   const [above, inner] = [join(folder, 'made'), join(folder, 'made', 'inner')];
-  expect(makeFolder(inner)).toEqual([above, inner]);
+  expect(makeDirectory(inner)).toEqual([above, inner]);
   expect([above, inner].map((path) => statSync(path).mode & 0o777)).toEqual([0o700, 0o700]);
-  expect(makeFolder(inner)).toEqual([]);
-  expect(() => makeFolder(join(folder, 'file', 'x'))).toThrow(/ENOTDIR/);
+  expect(makeDirectory(inner)).toEqual([]);
+  expect(() => makeDirectory(join(folder, 'file', 'x'))).toThrow(/ENOTDIR/);
 });
 
 test('a data directory where the system makes none is refused, and not tried for ever', async () => {
-  await expect(openFolder('/proc/synod/data')).rejects.toMatchObject({
+  await expect(openDirectoryDisk('/proc/synod/data')).rejects.toMatchObject({
     code: 'FAILED_PRECONDITION',
     message: expect.stringContaining('the data directory /proc/synod/data cannot be made') as unknown,
   });
 });
 
 test('a shortage lets another start try again, and a folder that cannot be used does not', () => {
-  const codeOf = (code: string): string => folderError('x', Object.assign(new Error(code), { code }), folder).code;
+  const codeOf = (code: string): string => directoryError('x', Object.assign(new Error(code), { code }), folder).code;
   expect(['ENOSPC', 'EMFILE', 'EROFS', 'EIO', 'EACCES', 'ENOTDIR'].map(codeOf)).toEqual([
     'RESOURCE_EXHAUSTED',
     'RESOURCE_EXHAUSTED',

@@ -4,9 +4,9 @@ import { credentials } from '@grpc/grpc-js';
 import { expect, test } from '@jest/globals';
 import { learnerSettings } from '../../../services/learner/config.ts';
 import { GuardedCredentials } from '../../../shared/rpc/guarded-credentials.ts';
-import { membershipOf } from '../../../shared/rpc/membership-of.ts';
+import { createMembership } from '../../../shared/rpc/membership-of.ts';
 import type { Membership } from '../../../shared/rpc/membership.ts';
-import { StoreDoors } from '../../../shared/rpc/store-doors.ts';
+import { StoreListeners } from '../../../shared/rpc/store-doors.ts';
 import { Metrics } from '../../../shared/process/telemetry/metrics.ts';
 import { SECRET } from '../../support/secret.ts';
 import { silentLog } from '../../support/silent-log.ts';
@@ -20,11 +20,11 @@ const FAR_STORE = { 'etcd.listen': '192.0.2.1:2379' };
 function membershipWith(changes: Record<string, string | undefined>): Membership {
   const self = { cluster: 'c', configuration: '', role: 'learner', id: 1, incarnation: undefined } as const;
   const metrics = new Metrics({ role: 'learner', id: 1, isEmbedded: true });
-  return membershipOf(learnerSettings.parse({ ...LOCAL, ...changes }), self, metrics, silentLog, () => undefined);
+  return createMembership(learnerSettings.parse({ ...LOCAL, ...changes }), self, metrics, silentLog, () => undefined);
 }
 
-function doorsWith(changes: Record<string, string>): StoreDoors {
-  return new StoreDoors(
+function doorsWith(changes: Record<string, string>): StoreListeners {
+  return new StoreListeners(
     learnerSettings.parse({ ...LOCAL, ...changes }),
     membershipWith({}),
     silentLog,

@@ -11,7 +11,7 @@ import type { AddressInfo, Server } from 'node:net';
 import { afterEach, expect, jest, test } from '@jest/globals';
 import { Channel } from '../../../shared/rpc/link/channel.ts';
 import type { ChannelOptions } from '../../../shared/rpc/link/channel.ts';
-import { LOOK_MS } from '../../../shared/rpc/link/session.ts';
+import { LIVENESS_CHECK_MS } from '../../../shared/rpc/link/session.ts';
 import { FRAME } from '../../../shared/rpc/server/frames.ts';
 import { framed } from '../../../shared/rpc/server/output.ts';
 import { raw } from '../../../shared/wire/raw.ts';
@@ -179,13 +179,13 @@ test('a connection that answers no ping is given up, by the number of looks', as
   jest.spyOn(backgroundClock, 'after').mockImplementation((ms, callback) => clock.after(ms, callback));
   let isCalled = false;
   const server = scripted(() => (isCalled = true));
-  const channel = await channelTo(server, { silenceMsMax: 2 * LOOK_MS });
+  const channel = await channelTo(server, { silenceMsMax: 2 * LIVENESS_CHECK_MS });
   const call = ask(channel);
   await until(() => isCalled);
   // One look finds the settings, the next one pings.
-  clock.advance(3 * LOOK_MS);
+  clock.advance(3 * LIVENESS_CHECK_MS);
   expect(channel.isUp).toBe(true);
-  clock.advance(LOOK_MS);
+  clock.advance(LIVENESS_CHECK_MS);
   await expect(call).rejects.toMatchObject({ code: 'UNAVAILABLE', outcome: 'unknown' });
 });
 

@@ -10,7 +10,7 @@ import { join } from 'node:path';
 import type { TLSSocket } from 'node:tls';
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { learnerSettings } from '../../../services/learner/config.ts';
-import { StoreDoors } from '../../../shared/rpc/store-doors.ts';
+import { StoreListeners } from '../../../shared/rpc/store-doors.ts';
 import { TlsMembership } from '../../../shared/rpc/tls/membership.ts';
 import { KVService } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import { STORE_RIGHTS } from '../../../shared/wire/store-rights.ts';
@@ -41,8 +41,8 @@ afterAll(() => {
   rmSync(folder, { recursive: true });
 });
 
-function doorsWith(changes: Record<string, string>): StoreDoors {
-  return new StoreDoors(learnerSettings.parse({ ...SETTINGS, ...changes }), membership, silentLog, () => undefined);
+function doorsWith(changes: Record<string, string>): StoreListeners {
+  return new StoreListeners(learnerSettings.parse({ ...SETTINGS, ...changes }), membership, silentLog, () => undefined);
 }
 
 test('etcd.insecure for the metrics does not open a store whose address has no scheme', () => {

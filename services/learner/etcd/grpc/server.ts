@@ -24,7 +24,7 @@ import { listedStores, unlessDeleted } from '../store-list.ts';
 import type { StoreStatus } from '../maintenance.ts';
 import { learnerNamed, OwnMember } from '../own-member.ts';
 import { pagesOf } from './pages.ts';
-import { numberOf, storeIdOf } from '../../../../shared/host/store-ids.ts';
+import { hashToId, storeIdOf } from '../../../../shared/host/store-ids.ts';
 import { ServedStore } from '../served-store.ts';
 import type { Renewing, ServedPorts, StoreSettings } from '../served-store.ts';
 import { withEtcdSeries } from './series.ts';
@@ -99,7 +99,7 @@ export class StoreServer {
       tracer: host.tracer,
       hasVirtualTime: ports.virtualTime !== undefined,
     });
-    const usualId = (learner: number): bigint => numberOf(`${config.cluster} learner ${learner}`);
+    const usualId = (learner: number): bigint => hashToId(`${config.cluster} learner ${learner}`);
     this.#store = new ServedStore(
       storeNode,
       { member: usualId(config.id), cluster: storeIdOf(config.cluster, storeNode.log) },
@@ -158,7 +158,7 @@ export class StoreServer {
   urlAt(listen: readonly ListenUrl[]): string {
     const at = listen.find(({ host }) => !isLoopback(host)) ?? listen[0];
     if (at === undefined) throw new Error('a store has no address');
-    const scheme = this.#ports.host.storeDoors.schemeAt(at);
+    const scheme = this.#ports.host.storeListeners.schemeAt(at);
     const given = this.#config['etcd.url'];
     if (given === undefined) return `${scheme}://${hostPortText(at)}`;
     return urlAbove(given.includes('://') ? given : `${scheme}://${given}`, this.#entry.port);
@@ -252,7 +252,7 @@ export class StoreServer {
     const servers: RunningServer[] = [];
     try {
       for (const at of listen) {
-        const door = host.storeDoors.at(at, privately);
+        const door = host.storeListeners.at(at, privately);
         const http: ServeOptions['http'] = (routes) =>
           gateway(routes, pages, (call) => door.admit(call, STORE_RIGHTS), host.scheduler, tenant);
         servers.push(await host.serveClients(door, { ...serving, http, callCounts, tenant, rights: STORE_RIGHTS }));

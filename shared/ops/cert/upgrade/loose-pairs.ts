@@ -5,7 +5,7 @@
 import { existsSync, linkSync, readdirSync, renameSync, statSync, symlinkSync } from 'node:fs';
 import type { X509Certificate } from 'node:crypto';
 import { join, relative } from 'node:path';
-import { makeFolder, removeFile, replaceFile, syncFolder } from '../../../process/files.ts';
+import { makeDirectory, removeFile, replaceFile, syncDirectory } from '../../../process/files.ts';
 import { holderFor, isTrusted, parsePair } from '../keys.ts';
 import type { Files } from '../keys.ts';
 import { factsOf, pemIn } from '../read.ts';
@@ -30,10 +30,10 @@ export function convertLoosePairs(authority: string, dir: string): void {
     const holder = join(dir, holderFor(id).name);
     // Hard links keep the owner and the mode of the files, so that a role under another user can still read them.
     if (issuedAt(certificate) > issuedAt(parsePair(readPair(join(holder, 'tls'))))) {
-      makeFolder(holder, statSync(authority).mode & 0o777);
+      makeDirectory(holder, statSync(authority).mode & 0o777);
       replaceFile(join(holder, 'ca.crt'), ca);
       for (const kind of KINDS) replaceLink(linkSync, `${old}.${kind}`, join(holder, `tls.${kind}`));
-      syncFolder(holder);
+      syncDirectory(holder);
     }
     for (const kind of KINDS)
       replaceLink(symlinkSync, relative(authority, join(holder, `tls.${kind}`)), `${old}.${kind}`);

@@ -18,7 +18,7 @@ import { testOfTwins, twinsAt } from '../../../support/twins.ts';
 import { until } from '../../../support/until.ts';
 import { makeCertificate } from '../../../support/localhost-certificate.ts';
 import { Connection } from '../../../../shared/rpc/server/connection.ts';
-import { Pulse } from '../../../../shared/rpc/server/pulse.ts';
+import { Liveness } from '../../../../shared/rpc/server/pulse.ts';
 import { call, frame, RawClient, request } from '../../../support/raw-client.ts';
 import { ECHO, ECHOES } from './routes.ts';
 
@@ -148,7 +148,7 @@ test('a caller that leaves before the handshake is let go at once, and is not co
 
 test.each([
   ['by the first pings', () => jest.spyOn(Connection.prototype, 'tick')],
-  ['or by those of later looks', () => jest.spyOn(Pulse.prototype, 'probe')],
+  ['or by those of later looks', () => jest.spyOn(Liveness.prototype, 'probe')],
 ])('a caller that has closed its whole socket, as a killed process does, is found out %s', async (_, spyOnOther) => {
   const other = spyOnOther().mockReturnValue();
   let state = 'none';
