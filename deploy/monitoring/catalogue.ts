@@ -8,7 +8,7 @@ import { proposerMetrics } from '../../services/proposer/metrics.ts';
 import { exposeProcess } from '../../shared/rpc/admin.ts';
 import { realClock } from '../../shared/process/clock.ts';
 import { Faults } from '../../shared/rpc/faults/faults.ts';
-import { exposeExpiry } from '../../shared/rpc/membership-of.ts';
+import { exposeExpiry } from '../../shared/rpc/create-membership.ts';
 import { exposeConfiguration, exposeLoad } from '../../shared/host/host.ts';
 import { EventLoop } from '../../shared/process/telemetry/event-loop.ts';
 import { createLogger } from '../../shared/process/telemetry/logger.ts';

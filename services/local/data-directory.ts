@@ -20,7 +20,7 @@ import { isSystemFile } from '../../shared/base/system-files.ts';
 import { newId } from '../../shared/process/clock.ts';
 import { inodeOf, isThere, makeDirectory, removeFile, replaceFile } from '../../shared/process/files.ts';
 import { diskErrorText } from '../../shared/process/disk-error.ts';
-import { HeldError, lockDirectory, requireUnlocked } from '../../shared/process/folder-lock.ts';
+import { HeldError, lockDirectory, requireUnlocked } from '../../shared/process/directory-lock.ts';
 import { isSecret } from '../../shared/rpc/membership-secret.ts';
 import { quorumSystem } from '../../shared/paxos/quorum/setting.ts';
 import { RECORD_FILE } from '../../shared/ops/directory/record.ts';

@@ -2,7 +2,7 @@
  * R11: the file in which a learner records the logs that it stopped because its digest differs from other learners'.
  * The list is on disk because a restore, and sometimes a restart, has no other learner to compare with.
  */
-import type { ListKind } from './kept-list.ts';
+import type { ListKind } from './persistent-list.ts';
 
 /** The differing digests in hex: this learner's, and those of the other learners by id. */
 export interface DisputedDigests {

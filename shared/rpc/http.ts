@@ -23,7 +23,7 @@ import { Exchange } from './exchange.ts';
 import type { Handler, Page, PageHeaders, Resources } from './exchange.ts';
 import { boundHandshakes } from './server/handshakes.ts';
 import { serverLimitsOf } from './server/limits.ts';
-import { patienceMs, Liveness } from './server/pulse.ts';
+import { patienceMs, Liveness } from './server/liveness.ts';
 import { peerOf } from './server/socket.ts';
 import { boundWrites } from './server/tls-writes.ts';
 

@@ -13,7 +13,7 @@ import { open as openLmdb } from 'lmdb';
 import { run } from '../../services/cli/program.ts';
 import { appendCommands } from '../../services/cli/restore/revisions.ts';
 import { withSnapshot } from '../../services/cli/store/snapshot-file.ts';
-import { lockDirectory } from '../../shared/process/folder-lock.ts';
+import { lockDirectory } from '../../shared/process/directory-lock.ts';
 import { keys, KINDS } from '../../shared/replica/keys.ts';
 import { openReplica } from '../../shared/replica/lmdb/open.ts';
 import { HEAD_KEY } from '../../shared/kv/head.ts';

@@ -14,12 +14,12 @@ import { ACCEPTORS_MIN, type QuorumSystem } from '../../../shared/paxos/quorum/q
 import { quorumSystem } from '../../../shared/paxos/quorum/setting.ts';
 import { newId, newIncarnation, realRandom, within } from '../../../shared/process/clock.ts';
 import { configurationId } from '../../../shared/host/configuration.ts';
-import { createDirectory } from '../../../shared/host/discovery/directory-of.ts';
+import { createDirectory } from '../../../shared/host/discovery/create-directory.ts';
 import { openDirectoryDisk } from '../../../shared/process/disk.ts';
 import { Host } from '../../../shared/host/host.ts';
 import type { RolePages, RolePorts, RunningRole } from '../../../shared/host/host.ts';
 import { requireComplete } from '../../../shared/process/files.ts';
-import { lockDirectory } from '../../../shared/process/folder-lock.ts';
+import { lockDirectory } from '../../../shared/process/directory-lock.ts';
 import { watchDisk } from '../../../shared/process/watched.ts';
 import type { Member } from '../../../shared/host/member.ts';
 import type { Disk } from '../../../shared/base/disk.ts';

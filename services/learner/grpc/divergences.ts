@@ -8,7 +8,7 @@ import type { Divergence } from '../compare/agreement.ts';
 import type { LearnerNode } from '../node.ts';
 import type { ListedDirectory } from '../../../shared/host/discovery/listed-directory.ts';
 import type { Disputed } from '../../../shared/process/disputed.ts';
-import type { PersistentList } from '../../../shared/process/kept-list.ts';
+import type { PersistentList } from '../../../shared/process/persistent-list.ts';
 
 /**
  * Restores the persisted mismatches, without the digests of learners that have left the cluster. Call this before

@@ -7,7 +7,7 @@ import { REPLACE_DISK } from '../../../shared/membership/refusals.ts';
 import { newId } from '../../../shared/process/clock.ts';
 import { directoryError } from '../../../shared/process/disk-error.ts';
 import { openDirectoryDisk } from '../../../shared/process/disk.ts';
-import { lockDirectory } from '../../../shared/process/folder-lock.ts';
+import { lockDirectory } from '../../../shared/process/directory-lock.ts';
 import { USUAL } from '../../../shared/client/local-ports.ts';
 import { KEEP_FOLDERS } from '../../../shared/ops/diagnosis/render.ts';
 import { disposeOnce, Launcher } from '../launcher.ts';

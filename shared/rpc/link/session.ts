@@ -10,7 +10,7 @@ import { CODE, ConnectionError, FLAG, FRAME, PREFACE, requireLength, SETTING, ST
 import { HeaderDecoder } from '../server/hpack.ts';
 import { SERVER_LIMITS } from '../server/limits.ts';
 import { Output, soon } from '../server/output.ts';
-import { Liveness } from '../server/pulse.ts';
+import { Liveness } from '../server/liveness.ts';
 import { ResponseHeaders } from '../server/response-headers.ts';
 import { Sending } from '../server/sending.ts';
 import { linger, readInto } from '../server/socket.ts';

@@ -19,7 +19,7 @@ import {
 import { Input } from './input.ts';
 import type { Refusal } from './limits.ts';
 import { Output } from './output.ts';
-import { patienceMs, Liveness } from './pulse.ts';
+import { patienceMs, Liveness } from './liveness.ts';
 import { Requests } from './requests.ts';
 import type { RequestHub } from './requests.ts';
 import { ResponseHeaders, STATUS } from './response-headers.ts';

@@ -9,7 +9,7 @@ import { join } from 'node:path';
 import type { Journal } from '../../../shared/journal/port.ts';
 import { openDirectoryDisk, readDirectoryDisk } from '../../../shared/process/disk.ts';
 import { until } from '../../support/until.ts';
-import { lockDirectory } from '../../../shared/process/folder-lock.ts';
+import { lockDirectory } from '../../../shared/process/directory-lock.ts';
 import { verifyJournal } from '../../../shared/journal/index.ts';
 import { entry, open, positions, range } from './support.ts';
 

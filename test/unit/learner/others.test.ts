@@ -16,7 +16,7 @@ import type { LearnerNode } from '../../../services/learner/node.ts';
 import type { Directory } from '../../../shared/host/discovery/directory.ts';
 import { ListedDirectory } from '../../../shared/host/discovery/listed-directory.ts';
 import { applyChange, NO_MEMBERS } from '../../../shared/membership/member-list.ts';
-import { PersistentList } from '../../../shared/process/kept-list.ts';
+import { PersistentList } from '../../../shared/process/persistent-list.ts';
 import { MembershipSecret } from '../../../shared/rpc/membership-secret.ts';
 import type { MemberPorts } from '../../../shared/host/member.ts';
 import { STORE_MACHINE } from '../../../shared/kv/command.ts';

@@ -6,7 +6,7 @@ import { Agreement } from '../../../services/learner/compare/agreement.ts';
 import type { Divergence } from '../../../services/learner/compare/agreement.ts';
 import type { LearnerNode } from '../../../services/learner/node.ts';
 import { DISPUTED } from '../../../shared/process/disputed.ts';
-import { PersistentList } from '../../../shared/process/kept-list.ts';
+import { PersistentList } from '../../../shared/process/persistent-list.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 import { silentLog } from '../../support/silent-log.ts';
 

@@ -18,7 +18,7 @@ import { testOfTwins, twinsAt } from '../../../support/twins.ts';
 import { until } from '../../../support/until.ts';
 import { makeCertificate } from '../../../support/localhost-certificate.ts';
 import { Connection } from '../../../../shared/rpc/server/connection.ts';
-import { Liveness } from '../../../../shared/rpc/server/pulse.ts';
+import { Liveness } from '../../../../shared/rpc/server/liveness.ts';
 import { call, frame, RawClient, request } from '../../../support/raw-client.ts';
 import { ECHO, ECHOES } from './routes.ts';
 
