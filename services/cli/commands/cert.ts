@@ -65,7 +65,7 @@ const init = command({
         'ALREADY_EXISTS',
         `${taken} is there already, and nothing is written over: renew or add certificates with synodctl cert issue, or give another --dir for a new authority`,
       );
-    writing(keys.dir, () => makeFolder(keys.dir));
+    writing(keys.dir, () => makeDirectory(keys.dir));
     await provideCertificates(keys, { cluster, holders, days }, () => undefined);
     printIssued(keys, names, print);
     print([], () => [
