@@ -41,7 +41,7 @@ import type { SimLearner } from './learner.ts';
 import { hex, SimNode, type World } from './node.ts';
 import type { SimProposer } from './proposer.ts';
 
-/** Between looks at the trace and the journal. */
+/** Milliseconds between two polls of the acceptor's trace and journal. */
 const LOOK_MS = 100;
 
 export const CLUSTER = 'c1'.repeat(16);
@@ -59,24 +59,33 @@ export class SimAcceptor extends SimNode {
   readonly role = 'acceptor' as const;
   readonly id: number;
   disk = new SimDisk();
-  /** It spoke at least once, so the roster of the cluster is complete. */
+  /** True once the acceptor has taken part in consensus, which implies that the cluster's roster is complete. */
   hasSpoken = false;
-  /** What runs once the disk is read. */
+  /** The production acceptor. Undefined while the process is down or still reading its disk. */
   own: Configurations | undefined;
-  /** Like `own`, but a crash between two effects does not clear it: the shipped code still runs to the end of its call. */
+  /**
+   * The same object as `own`, but not cleared by a crash: after a simulated crash between two effects, the production
+   * code still runs to the end of its current call and needs it.
+   */
   #lastRun: Configurations | undefined;
-  /** The numbers of the configuration that its streams are of, and of the one in which it began to speak last. */
+  /**
+   * Configuration numbers: the one that the open streams belong to, and the last one in which the acceptor began to
+   * take part.
+   */
   #streamsOf = 1;
   #spokeIn = 0;
-  /** What the answers of others to this start remembered of it, in the first configuration. */
+  /**
+   * What other acceptors reported about this one's earlier starts, in their replies to the current start (first
+   * configuration only).
+   */
   #told: Remembered[] = [];
   #caller: Caller | undefined;
   #sessions: Sessions | undefined;
   #followers: Followers | undefined;
-  /** By the start of a proposer, and by the name of a learner. */
+  /** Open streams, keyed by proposer id and incarnation, and by learner name. */
   readonly #proposerLinks = new Map<string, Link>();
   readonly #learnerLinks = new Map<string, { readonly link: Link; readonly disk: string; isWelcome: boolean }>();
-  /** For the watch: the proposer behind each session. */
+  /** Maps each session to its proposer's name, for the trace checker. */
   readonly #askers = new Map<string, string>();
   #positionAtStart = -1;
 
@@ -85,7 +94,7 @@ export class SimAcceptor extends SimNode {
     this.id = position + 1;
   }
 
-  /** Of the newest configuration that it knows. */
+  /** Number of the newest configuration that this acceptor knows. */
   get number(): number {
     return this.own?.later?.number ?? 1;
   }
@@ -102,18 +111,21 @@ export class SimAcceptor extends SimNode {
     return this.#core?.journal;
   }
 
-  /** Whether it speaks in this configuration, is complete there, and has deleted its earlier journals. */
+  /**
+   * Whether the acceptor takes part in configuration `number`, has inherited all logs for it, and has deleted its
+   * earlier journals.
+   */
   isSettledIn(number: number): boolean {
     const isComplete = this.number === number && this.isSpeaking && this.own?.standing.isComplete === true;
     return isComplete && this.disk.journals.every((each) => each >= number);
   }
 
-  /** Whether it has anything of a log. */
+  /** Whether the acceptor has any state for the log. */
   knows(log: string): boolean {
     return [...(this.#core?.machine.state.status() ?? [])].some((each) => each.log === log);
   }
 
-  /** Why it does not take part, for a run that does not end. */
+  /** Describes the acceptor's state, for the error message of a run that does not finish. */
   get standing(): string {
     if (this.isSpeaking) {
       const { first = 0, newest = 0, bytes = 0, hasRoom = true } = this.journal ?? {};
@@ -128,7 +140,7 @@ export class SimAcceptor extends SimNode {
     const { memory } = this.disk;
     await openDiskIdentity(memory, this.#owner(), () => disks.get(this.id) ?? '');
     await writeRoster(memory, { ...EMPTY_ROSTER_STATE, roster: { kind: 'complete', disks } });
-    // All of it is durable.
+    // Make everything written so far durable.
     this.disk.memory = memory.image();
     this.disk.id = disks.get(this.id);
   }
@@ -175,7 +187,7 @@ export class SimAcceptor extends SimNode {
     this.disk.end(how, this.prng);
   }
 
-  /** It ends by itself and is started again by whoever looks after it. */
+  /** Simulates a process that exits by itself and is restarted by its supervisor after `backAfterMs`. */
   end(how: 'kill' | 'power', backAfterMs = RESTART_MS): void {
     if (!this.isUp) return;
     this.crash(how);
@@ -184,7 +196,10 @@ export class SimAcceptor extends SimNode {
     });
   }
 
-  /** From a proposer, over its session. One that has none opens it first, as it would have. */
+  /**
+   * Delivers a proposer's message over its session. If the proposer has no session, one is opened first, as a real
+   * proposer would do.
+   */
   post(event: AcceptorEvent & { kind: 'proposer' | 'proposer-gone' }): void {
     const { owner } = event;
     const key = `${owner.proposer}.${owner.incarnation}`;
@@ -195,7 +210,7 @@ export class SimAcceptor extends SimNode {
     this.#write(this.#proposerLinks.get(key) as Link, encodeToAcceptor([event.message]));
   }
 
-  /** An operator changes the list of members here. Call it only while this acceptor runs. */
+  /** Sends an operator's change of the member list to this acceptor, which must be running. */
   changeMembers(change: MembersChange): Promise<MembersChanged> {
     const caller = this.#caller as Caller;
     return changeMembers(this.own as Configurations, change, 'one', ({ acceptor }, leaving) => {
@@ -208,7 +223,10 @@ export class SimAcceptor extends SimNode {
     return { cluster: CLUSTER, configuration: FIRST, role: 'acceptor', id: this.id };
   }
 
-  /** What its status reports as the copies of trimmed values; undefined unless it is complete in this configuration. */
+  /**
+   * Returns the number of copies of trimmed values that the acceptor's status reports, or undefined unless it is
+   * settled in configuration `number`.
+   */
   copiesIn(number: number): number | undefined {
     const core = this.isSettledIn(number) ? this.own?.core : undefined;
     return core && countCopies(core.machine.state, this.#followers?.working() ?? []);
@@ -267,7 +285,7 @@ export class SimAcceptor extends SimNode {
     if (this.lives(start)) this.#run(own);
   }
 
-  /** DNS names only the learners that run. */
+  /** Returns the learners named in the acceptor's settings. In seeds with DNS, only running learners are listed. */
   #namedLearners(): NamedMembers {
     const { learners, setup } = this.world;
     const isFixed = setup.hasDns !== true;
@@ -281,7 +299,7 @@ export class SimAcceptor extends SimNode {
     };
   }
 
-  /** Shows the oracle what each journal brings back. */
+  /** Wraps the data directory so that the oracle checks the state recovered from each journal. */
   #watched(folder: DataDirectory, start: number): DataDirectory {
     const { world, disk } = this;
     return {
@@ -305,7 +323,10 @@ export class SimAcceptor extends SimNode {
     });
   }
 
-  /** What the oracle finds is not thrown: the code that calls would take it for a failure of its own. */
+  /**
+   * Runs an oracle check and records a violation instead of throwing it, because the calling production code would
+   * handle the exception as its own failure.
+   */
   #judging(judge: () => void): void {
     try {
       judge();
@@ -393,7 +414,10 @@ export class SimAcceptor extends SimNode {
     return { ...silentLog, warn: say, error: say };
   }
 
-  /** The shipped sessions and followers. The oracle sees every message that is given to them. */
+  /**
+   * Creates the production handlers of proposer and learner streams. The oracle checks every outgoing message before
+   * they get it.
+   */
   #streams(start: number, limits: Limits): Pick<CorePorts, 'proposers' | 'learners'> {
     const expected = (): Expected => this.#expected;
     const ports: FollowerPorts = {
@@ -450,7 +474,10 @@ export class SimAcceptor extends SimNode {
     return trace;
   }
 
-  /** A disk that fails ends the process, and so does a journal without any space left, even in its reserve. All else is our mistake. */
+  /**
+   * Handles a fatal error. A disk error, or a journal that has used up even its reserve, legitimately ends the process.
+   * Any other error is a bug and fails the run.
+   */
   #broke(error: unknown): void {
     const isUsedUp = error instanceof SynodError && error.code === 'RESOURCE_EXHAUSTED';
     if (!isUsedUp && !/ENOSPC|EIO|EMFILE/.test(messageOf(error))) return this.world.fail(error);
@@ -466,7 +493,10 @@ export class SimAcceptor extends SimNode {
     if (disk.damage === 'swapped') world.violation(`R5: ${this.name} opened another acceptor's journal`);
   }
 
-  /** A start that ended: as it must, for want of space, because a sync failed, or wrongly. */
+  /**
+   * Handles a failed start. Lack of space and disk errors lead to a restart, and a deliberately damaged disk is
+   * expected to be refused. Anything else fails the run.
+   */
   #failedStart(error: unknown): void {
     const { world, disk } = this;
     const code = error instanceof SynodError ? error.code : '';
@@ -495,10 +525,14 @@ export class SimAcceptor extends SimNode {
     };
   }
 
-  /** R5, from outside: nobody speaks whose disk the others know to have been further. */
+  /**
+   * R5: runs when the acceptor begins to take part, and checks that its disk is not older than other acceptors remember
+   * it.
+   */
   #speak(): void {
     const { world, disk, number } = this;
-    // A closed part has begun to speak, to heirs alone.
+    // This also runs when only a closed configuration has become ready to hand over its logs. Ignore that case, and
+    // repeated calls.
     if (!this.isSpeaking || this.#spokeIn === number) return;
     this.#spokeIn = number;
     const present = this.#core?.membership.present;
@@ -509,7 +543,8 @@ export class SimAcceptor extends SimNode {
       if (why !== undefined) return world.violation(`R5: ${this.name} speaks, though another one ${why}`);
     }
     if (disk.damage === 'yesterday') {
-      // Nobody whom it reached knows better, so R5 cannot. It is taken out before it says a word.
+      // The disk is an old image, but no reachable member remembers a newer state, so R5 cannot detect it. Remove the
+      // acceptor before it sends anything.
       world.count('yesterday’s disk that nobody remembers');
       this.isOut = true;
       return this.crash('kill');
@@ -537,13 +572,16 @@ export class SimAcceptor extends SimNode {
 
   // ── streams ──────────────────────────────────────────────────────────────────────────────────────────────────────────
 
-  /** R17: a message is handled only in its own configuration. Who sends one of an earlier one is told the newest. */
+  /**
+   * R17: returns whether a message belongs to the acceptor's current configuration. A sender in an earlier
+   * configuration is sent the newest one.
+   */
   admits(from: SimProposer | SimLearner, number: number): boolean {
     if (number < this.number) this.tellNewest(from);
     return number === this.number;
   }
 
-  /** The hello of a learner that is in a later configuration. */
+  /** Delivers the hello of a learner that is in a later configuration than this acceptor. */
   hearAhead(learner: SimLearner, number: number): void {
     const configuration = this.world.chain.link(number).id;
     this.own?.heardLearner({ ...this.#header('learner', learner.id), configuration, configurationNumber: number });
@@ -571,7 +609,10 @@ export class SimAcceptor extends SimNode {
     return { ...this.#expected, configurationNumber: this.number, role, id, incarnation };
   }
 
-  /** Members may be refused, but what they send is never malformed, and breaks nothing. */
+  /**
+   * Writes a member's frame to the acceptor. The acceptor may refuse the member, but a malformed frame or an unexpected
+   * exception fails the run.
+   */
   #write(link: Link, frame: Buffer): void {
     link.write(frame);
     const { error } = link;
@@ -584,7 +625,7 @@ export class SimAcceptor extends SimNode {
     const from = this.#positionIn(number);
     const to = this.world.proposers.find((each) => each.id === id);
     const onReceived = (bytes: Buffer): void => {
-      // A bad entry comes from a proposer that is not in this world.
+      // The 'bad-entry' fault uses a proposer id that has no simulated node, so replies to it are dropped.
       if (to === undefined) return;
       const { messages, configuration, members } = decodeSessionResponse(bytes);
       if (members !== undefined) this.send(to, () => to.hearMembers(members));
@@ -596,7 +637,7 @@ export class SimAcceptor extends SimNode {
     return link;
   }
 
-  /** A proposer's session in a configuration begins. */
+  /** Tells a proposer that this acceptor is up in configuration `number`, as when their session opens. */
   greet(proposer: SimProposer, number: number): void {
     if (!this.admits(proposer, number) || !this.isSpeaking) return;
     const acceptor = this.#positionIn(number);
@@ -609,7 +650,7 @@ export class SimAcceptor extends SimNode {
     return this.world.chain.link(number).members.findIndex(({ acceptor }) => acceptor === this.id);
   }
 
-  /** A learner opens its stream: it tells what it remembers, and hears which start this is and how far the logs reach. */
+  /** Opens a learner's stream with its hello. `answer` receives the acceptor's start number and its welcome frame. */
   follow(
     learner: SimLearner,
     { values, remembered, roster, group }: Pick<FollowHello, 'values' | 'remembered' | 'roster' | 'group'>,
@@ -648,7 +689,7 @@ export class SimAcceptor extends SimNode {
     );
   }
 
-  /** A message of a learner. It is lost unless it is for the stream that the learner has now. */
+  /** Delivers a learner's message. The message is dropped unless it belongs to that learner's current stream. */
   hear(learner: string, number: number, disk: string, message: FromLearner): void {
     const own = this.#learnerLinks.get(learner);
     if (own?.isWelcome !== true || own.disk !== disk || number !== this.number) return;
@@ -668,14 +709,17 @@ export class SimAcceptor extends SimNode {
   }
 }
 
-/** Whether it is a promise, a vote, or the answer to a read. */
+/** Whether the message is a promise, a vote, or the answer to a read. */
 function isOfLog(effect: Outgoing): boolean {
   if (effect.kind === 'reply') return effect.message.kind === 'promised';
   if (effect.kind === 'reply-tip') return effect.message.id !== PROBE.id && effect.message.tip !== ENDED_TIP;
   return effect.kind === 'publish';
 }
 
-/** The same as the shipped rule, said again here, so that a mistake in that one is seen. */
+/**
+ * Returns why an acceptor's disk contradicts what another acceptor remembers of it, if it does. This reimplements the
+ * production rule on purpose, so that a bug there is detected.
+ */
 function contradictionBySight(own: Remembered, told: Remembered): string | undefined {
   if (own.start === told.start && own.draw === told.draw) return undefined;
   if (told.start >= own.start) return `remembers start ${told.start} of it, and this is ${own.start}`;

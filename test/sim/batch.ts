@@ -1,4 +1,4 @@
-/** Runs many seeds in processes of their own, and sums up what they met. */
+/** Runs many seeds in child processes and adds up their results and coverage. */
 import { fork, type ChildProcess } from 'node:child_process';
 import { join } from 'node:path';
 import { hasGroups } from './changes/groups.ts';
@@ -12,13 +12,13 @@ import { simulate, type SimResult } from './world.ts';
 export interface BatchOptions {
   readonly from: number;
   readonly seeds: number;
-  /** Processes; 1 runs the seeds here. */
+  /** Number of child processes; 1 runs the seeds in this process. */
   readonly workers: number;
-  /** Goes on after a violation. */
+  /** Whether to continue after a violation. */
   readonly keepGoing: boolean;
-  /** Leaves out seeds whose plans have no clients of the store. */
+  /** Run only seeds whose plans have store clients. */
   readonly store: boolean;
-  /** Leaves out seeds in which the configuration stays. */
+  /** Run only seeds that change the acceptors, lose a zone or move the store. */
   readonly changes: boolean;
   readonly onProgress?: (progress: BatchResult) => void;
 }
@@ -31,11 +31,11 @@ export interface BatchResult {
   readonly seconds: number;
   readonly violations: readonly { readonly seed: number; readonly violation: string }[];
   readonly coverage: Readonly<Record<string, number>>;
-  /** What never happened (coverage.ts). */
+  /** Required coverage events that no seed reached (see coverage.ts). */
   readonly holes: readonly string[];
 }
 
-/** Seeds that a process is sent at once. */
+/** Number of seeds sent to a child process at a time. */
 const CHUNK = 4;
 
 export class Batch {
@@ -62,7 +62,7 @@ export class Batch {
     return this.result();
   }
 
-  /** The first seed that was not taken. */
+  /** The first seed that this batch has not started or skipped. */
   get next(): number {
     return this.#next;
   }
@@ -119,7 +119,7 @@ export class Batch {
     });
   }
 
-  /** Sends a process its next seeds, or lets it end. Returns how many it was sent. */
+  /** Sends a child process its next seeds, or disconnects it if none are left. Returns the number sent. */
   #give(child: ChildProcess): number {
     const chunk: ToWorker = this.#take();
     if (chunk.length === 0) child.disconnect();

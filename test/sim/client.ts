@@ -1,4 +1,7 @@
-/** A client that keeps its ids: it retries through any proposer, sometimes twice at once, and remembers what it was told. */
+/**
+ * A simulated client. It retries with the same ids through any proposer, sometimes through two at once, and reports
+ * every answer to the oracle.
+ */
 import { decodeEntry, encodeEntry } from '../../shared/machine/entry.ts';
 import { MACHINE_LOG_PREFIX, sessionOpening } from '../../shared/machine/machines.ts';
 import type { Prng } from '../support/prng.ts';
@@ -16,12 +19,12 @@ interface Operation {
   readonly entry: Uint8Array;
   readonly protocol: 'basic' | 'multi' | 'fast';
   readonly isDecree: boolean;
-  /** −1 opens one. */
+  /** The session's number, or −1 if this operation opens a session. */
   readonly session: number;
   readonly client: string;
   readonly sequence: number;
   readonly done: Done;
-  /** An attempt may have had an effect. */
+  /** True once an attempt may have taken effect. */
   maySucceed: boolean;
   isDone: boolean;
   tries: number;
@@ -32,19 +35,22 @@ interface Operation {
 
 type Chosen = Pick<ProposeResponse, 'slot' | 'payload' | 'own'>;
 
-/** Called once; `slot` is undefined when the client gave it up. `maySucceed`: it may have had an effect, or have one yet. */
+/**
+ * Called once per operation. `slot` is undefined if the client abandoned it. `maySucceed` means that it may have taken
+ * effect, or may still do so.
+ */
 export type Done = (slot: number | undefined, maySucceed: boolean) => void;
 
-/** Where a client runs. */
+/** The process in which a client runs. */
 export interface ClientHost {
-  /** As the network knows it. */
+  /** The host's name on the simulated network. */
   readonly name: string;
-  /** Does something once the process can, and never after its end. */
+  /** Runs the callback as soon as the process is not stalled, and never after it has ended. */
   readonly awake: (run: () => void) => void;
   readonly onSession: (client: string) => void;
 }
 
-/** A process of its own that nothing happens to. */
+/** The default host: a separate process that never stalls or crashes. */
 const ALONE: ClientHost = {
   name: 'client',
   awake: (run) => {
@@ -59,7 +65,10 @@ interface Waiting {
 }
 
 interface SessionState {
-  /** The id under which it is opened, and no other session: numbers that begin anew under an old id may be taken for retries. */
+  /**
+   * The client id, unique to this session. If a new session reused an id, its sequence numbers would start over and
+   * could be mistaken for retries.
+   */
   readonly client: string;
   session: number | undefined;
   isOpening: boolean;
@@ -68,7 +77,7 @@ interface SessionState {
   acknowledged: number;
 }
 
-/** Operations of a client in one log at once. */
+/** Maximum number of concurrent operations of one client in one log. */
 const IN_FLIGHT = 6;
 
 export class SimClient {
@@ -76,21 +85,21 @@ export class SimClient {
   readonly #prng: Prng;
   readonly #id: string;
   readonly #protocol: 'multi' | 'fast';
-  /** Where the ids of its sessions come from. */
+  /** Random stream for the client ids of sessions. */
   readonly #ids: Prng;
-  /** Another client has the same stream, and so the same ids, as after a fork. */
+  /** True if another client uses the same random stream and therefore the same ids, as after a process fork. */
   readonly #isTwin: boolean;
   readonly #host: ClientHost;
   readonly #sessions = new Map<string, SessionState>();
-  /** What waits for a session, or for room in it. */
+  /** Proposals, by log, that wait for a session to open or for fewer operations in flight. */
   readonly #waiting = new Map<string, Waiting[]>();
   readonly #inFlight = new Map<string, number>();
   #begun = 0;
   #done = 0;
 
   /**
-   * `protocol`: of what it proposes in logs, and of the sessions that it opens there. `idsOf`: it shares the ids of its sessions with
-   * all clients that are given the same name here.
+   * `protocol` is used for the client's proposals and for opening its sessions. Clients that are given the same `idsOf`
+   * generate the same session ids.
    */
   constructor(world: World, name: string, protocol: 'multi' | 'fast' = 'multi', idsOf?: string, host = ALONE) {
     this.#world = world;
@@ -127,7 +136,7 @@ export class SimClient {
     this.#next(log);
   }
 
-  /** Sends what waits, as far as there is a session and room in it. */
+  /** Sends waiting proposals up to the in-flight limit, after opening a session if there is none. */
   #next(log: string): void {
     const waiting = this.#waiting.get(log) ?? [];
     while (waiting.length > 0 && (this.#inFlight.get(log) ?? 0) < IN_FLIGHT) {
@@ -179,7 +188,7 @@ export class SimClient {
     this.#run(log, entry, this.#protocol, state.client, session, sequence, (slot, maySucceed) => {
       this.#done++;
       this.#inFlight.set(log, (this.#inFlight.get(log) ?? 0) - 1);
-      // What was given up is not asked about again either.
+      // Acknowledge abandoned operations too: the client will never retry them.
       state.answered.add(sequence);
       while (state.answered.delete(state.acknowledged + 1)) state.acknowledged++;
       done(slot, maySucceed);
@@ -226,7 +235,7 @@ export class SimClient {
     const { tries } = operation;
     this.#after(timeoutMs + 200, () => {
       if (operation.isDone || operation.tries !== tries) return;
-      // Nothing was heard: it may have been chosen.
+      // The attempt timed out, but its value may have been chosen.
       operation.maySucceed = true;
       this.#attempt(operation);
     });
@@ -244,7 +253,7 @@ export class SimClient {
     operation.maySucceed ||= retry;
     operation.sends++;
     operation.sentAt = schedule.now;
-    // A call: it comes once or never.
+    // Like an RPC, the request is delivered at most once.
     const deliver = (): void => {
       to.receive(() => {
         const lives = to.watchLife();
@@ -285,11 +294,12 @@ export class SimClient {
     if (this.#isTwin && isCommand && this.#onTwin(operation, answer)) return;
     if (answer.reason === 'out-of-order') this.#world.count('a value came too early');
     if (answer.outcome === 'unknown') operation.maySucceed = true;
-    // In an ordered session, later values would wait for one that was given up, because they do not acknowledge it.
+    // Never abandon a value in an ordered session: later values do not acknowledge it, so they would wait for it.
     else if (isCommand && operation.log !== ORDERED_LOG && operation.sends === 1 && this.#prng.chance(0.3)) {
-      // R15: it had no effect and never will. The client believes that, and gives it up.
+      // R15: outcome 'none' promises that the value never takes effect. The client abandons it, and the oracle checks
+      // the promise.
       this.#world.count('refused with outcome none');
-      // The oracle goes by ids, and a twin may have sent another value under this one.
+      // The oracle tracks ids, and a twin client may have sent a different value with the same id.
       if (!this.#isTwin) oracle.refused(operation.log, operation.client, operation.session, operation.sequence);
       return this.#finish(operation, undefined);
     }
@@ -305,7 +315,10 @@ export class SimClient {
     });
   }
 
-  /** What becomes of numbers that another client uses as well. True when the operation is over. */
+  /**
+   * Handles a refusal caused by a twin client using the same sequence numbers. Returns true if the operation is
+   * finished.
+   */
   #onTwin(operation: Operation, { code, outcome }: RefusedError): boolean {
     const { log, entry, session } = operation;
     const isTaken = code === 'ALREADY_EXISTS';
@@ -314,7 +327,7 @@ export class SimClient {
     if (isTaken && outcome !== 'none') this.#world.violation(`R15: a taken number of ${log} has outcome ${outcome}`);
     if (this.#sessions.get(log)?.session === session) this.#sessions.delete(log);
     const value = decodeEntry(entry);
-    // It had no effect, and goes as new into a session of its own.
+    // The value had no effect, so propose it again in a new session.
     if (isTaken && value.kind === 'command') this.propose(log, value.payload);
     this.#finish(operation, undefined);
     return true;
@@ -338,7 +351,7 @@ export class SimClient {
   }
 }
 
-/** Makes the call that has the proposer build the entry of the operation. */
+/** Calls the proposer with the request from which it builds the operation's log entry. */
 async function call(to: SimProposer, operation: Operation, retry: boolean, timeoutMs: number): Promise<Chosen> {
   const entry = decodeEntry(operation.entry);
   const origin = new MemoryCall({ source: operation.client, timeoutMs });
@@ -357,7 +370,7 @@ async function call(to: SimProposer, operation: Operation, retry: boolean, timeo
   );
 }
 
-/** Reads through learners until it was answered. */
+/** Performs linearizable reads, retrying at random learners until each is answered. */
 export class SimReader {
   readonly #world: World;
   readonly #prng: Prng;

@@ -1,6 +1,6 @@
 /**
- * What the counters should be, worked out beside the shipped state machine: a map, and three lines for each command. The learner that is
- * ahead tells each result first; all others, and every learner after a restart, must come to the same.
+ * An independent model of the counters state machine. The first learner to apply a slot advances the model; every
+ * learner, also after a restart, must produce the model's result.
  */
 import type { CounterCommand, CounterResult } from '../../shared/machine/counters.ts';
 
@@ -9,7 +9,10 @@ export class CounterModel {
   readonly #results = new Map<number, string>();
   #last = -1;
 
-  /** A learner applied the command in this slot. Returns what the result should have been if it is another one. */
+  /**
+   * Checks the result that a learner got for the command in `slot`. Returns the expected result if it differs,
+   * otherwise undefined.
+   */
   check(slot: number, command: Uint8Array, result: Uint8Array): string | undefined {
     if (slot > this.#last) {
       this.#last = slot;

@@ -1,6 +1,6 @@
 /**
- * What a batch of seeds must meet now and then, or it proves little: faults that were drawn, and ways out of them that were taken.
- * A batch in which one of these never happened says so, and counts as not run.
+ * Events that a batch of seeds must reach at least once: injected faults, and the recovery paths that they trigger. A
+ * large enough batch that misses one reports it and counts as not run.
  */
 export const SOMETIMES: readonly string[] = [
   // leaders and ballots
@@ -20,7 +20,7 @@ export const SOMETIMES: readonly string[] = [
   'basic accept reached',
   'probe accept reached',
   'forwarded',
-  // what leaders find and finish
+  // unfinished slots that new leaders find and complete
   'reproposed',
   'finish accept reached',
   'finish prepare rejected',
@@ -100,7 +100,7 @@ export const SOMETIMES: readonly string[] = [
   'cut roles',
 ];
 
-/** What seeds with changes of the configuration must meet. None of the first twenty is such a seed. */
+/** Events required of seeds with reconfiguration. The first twenty seeds have none. */
 export const IN_CHANGES: readonly string[] = [
   'configuration 3',
   'configuration 4',
@@ -134,7 +134,7 @@ export const IN_CHANGES: readonly string[] = [
   'struck while it hands over',
 ];
 
-/** What only a longer run can be expected to meet. */
+/** Events required only of batches with at least SELDOM_FROM_SEEDS seeds. */
 export const SELDOM: readonly string[] = [
   'no-op',
   'a value came too early',
@@ -156,12 +156,12 @@ export const SELDOM: readonly string[] = [
 /** Events that one seed in 400 meets, or fewer. A run of 1,000 seeds would often miss them by chance. */
 const RARE: readonly string[] = ['all first disks are lost', 'ballot spent'];
 
-/** From so many seeds on each of these must have happened. */
+/** Minimum batch sizes from which IN_CHANGES, SELDOM and RARE, respectively, are required. */
 export const COVERED_FROM_SEEDS = 200;
 const SELDOM_FROM_SEEDS = 1_000;
 const RARE_FROM_SEEDS = 5_000;
 
-/** What never happened in so many seeds, by name. */
+/** Returns the events that a batch of `seeds` seeds should have reached and did not. */
 export function holesOf(coverage: Readonly<Record<string, number>>, seeds: number): string[] {
   const wanted = [
     ...SOMETIMES,

@@ -1,6 +1,6 @@
 /**
- * Reads an acceptor's disk from outside: what a loss of power at this moment would leave of its journal. It follows the syncs of
- * the disk and parses the records that became durable, so whatever leaves the acceptor can be compared with it (R3, R10).
+ * An independent reader of an acceptor's journal, which shows what would survive a power loss at this moment. It parses
+ * records as syncs make them durable, so that the oracle can check each outgoing message against them (R3, R10).
  */
 import { tombstoneOf } from '../../shared/base/tombstone.ts';
 import { entriesOf, payloadIsWhole, readHeader, recordBytes, seedOf } from '../../shared/journal/record.ts';
@@ -27,7 +27,7 @@ export interface DurableLog {
   floor: number;
   /** By slot: every ballot voted at, the latest last. */
   readonly votes: Map<number, Ballot[]>;
-  /** By slot and fast ballot: the identity of what was voted for there. */
+  /** The identity (hash) of the value voted for, keyed by slot and fast ballot. */
   readonly fast: Map<string, string>;
   /** By slot: the segment that holds the latest vote. */
   readonly where: Map<number, number>;
@@ -37,7 +37,7 @@ type VoteRecord = Extract<AcceptorRecord, { kind: 'vote' }>;
 
 interface DurableSegment {
   readonly number: number;
-  /** Up to here its records are durable and were read. */
+  /** Byte offset up to which the segment's records are durable and have been parsed. */
   end: number;
   readonly votes: { readonly log: string; readonly first: number; readonly end: number }[];
 }
@@ -48,19 +48,22 @@ export class DiskView {
   readonly ended = new Map<string, number>();
   readonly #segments = new Map<string, DurableSegment>();
   #seed = 0;
-  /** Why a segment must not have been removed, if so. */
+  /** The first rule violation found in the journal, such as the removal of a segment that was still needed. */
   broken: string | undefined;
-  /** R17: it was handed over, so it takes no more promises and votes. */
+  /**
+   * R17: true once the journal has been handed over to the next configuration. It must then store no new promises or
+   * votes.
+   */
   isSealed = false;
-  /** The names of its files begin with this. */
+  /** Prefix of this journal's file names. */
   readonly #prefix: string;
 
-  /** `configuration`: the number of the one that the journal is for. */
+  /** `configuration` is the number of the configuration that the journal belongs to. */
   constructor(configuration = 1) {
     this.#prefix = configuration === 1 ? '' : `configuration-${configuration}.`;
   }
 
-  /** What is durable of a log. */
+  /** Returns the durable state of a log. */
   log(name: string): DurableLog {
     let log = this.#logs.get(name);
     if (log === undefined) {
@@ -83,7 +86,10 @@ export class DiskView {
     return this.#segments.has(name);
   }
 
-  /** `identity`: at a fast ballot, of what was voted for; undefined asks for any. */
+  /**
+   * Whether the journal has a durable vote in the slot at this ballot. At a fast ballot, `identity` can also require a
+   * particular value.
+   */
   hasVote(name: string, slot: number, ballot: Ballot, identity: string | undefined): boolean {
     const log = this.#logs.get(name);
     const ballots = log?.votes.get(slot);
@@ -93,7 +99,7 @@ export class DiskView {
     return false;
   }
 
-  /** Begins anew, on the disk as it is. */
+  /** Discards the parsed state and reads the disk again. */
   rebuild(disk: MemoryDisk): void {
     this.#logs.clear();
     this.ended.clear();
@@ -104,7 +110,7 @@ export class DiskView {
     this.isSealed = isSealed;
   }
 
-  /** A file was synced. It may still be known to its owner by the name under which it was made. */
+  /** Parses the records that a file sync made durable. A renamed segment may still be open under its temporary name. */
   onSync(disk: MemoryDisk, opened: string): void {
     const name = opened.replace('.tmp', '.seg');
     const segment = this.#segments.get(name);
@@ -112,7 +118,7 @@ export class DiskView {
     if (segment !== undefined && bytes !== undefined) this.#read(segment, bytes);
   }
 
-  /** The folder was synced: segments came or went. */
+  /** Handles a directory sync, which makes the creation or removal of segments durable. */
   onFolder(disk: MemoryDisk): void {
     const names = [...disk.durableNames()].filter((name) => this.#numberOf(name) !== undefined).sort();
     for (const name of names) {
@@ -124,7 +130,10 @@ export class DiskView {
     for (const [name, segment] of this.#segments) if (!names.includes(name)) this.#removed(name, segment);
   }
 
-  /** A byte inside a record that is whole and durable, by chance; undefined when there is none. `at` is in [0, 1). */
+  /**
+   * Maps the fraction `at` in [0, 1) to a byte inside a complete, durable record. Returns undefined if there are no
+   * records.
+   */
   place(at: number): { readonly name: string; readonly offset: number } | undefined {
     let total = 0;
     for (const segment of this.#segments.values()) total += segment.end;
@@ -182,7 +191,10 @@ export class DiskView {
     }
   }
 
-  /** A start may write the last records once more. */
+  /**
+   * Whether the record adds a new promise or vote. After a restart, the acceptor may rewrite its last records, which
+   * adds nothing.
+   */
   #isNews(record: AcceptorRecord): boolean {
     if (record.kind === 'vote') return !this.hasVote(record.log, record.first, record.ballot, undefined);
     return record.kind === 'promise' && compareBallots(record.ballot, this.log(record.log).promised) > 0;
@@ -206,7 +218,10 @@ export class DiskView {
     }
   }
 
-  /** R10: the votes of a segment that goes are below a durable floor, or were written again later, or their log was ended. */
+  /**
+   * R10: checks that a segment may be removed. Each of its votes must be below a durable trim floor, be repeated in a
+   * later segment, or belong to an ended log.
+   */
   #removed(name: string, segment: DurableSegment): void {
     this.#segments.delete(name);
     if ([...this.ended.values()].includes(segment.number))

@@ -1,4 +1,7 @@
-/** An acceptor's disk in virtual time: it is slow, full, fails once, dies with its process, and is looked at from outside. */
+/**
+ * An acceptor's simulated disk. It can be slow or full, fail a sync, or crash its process in mid-write, and it shows
+ * the oracle what is durable.
+ */
 import { journalOf } from '../../shared/journal/parts.ts';
 import { NO_CHANGE, type ConfigurationState } from '../../shared/membership/successor.ts';
 import { decodeConfigurationState } from '../../shared/wire/codec/configuration.ts';
@@ -10,44 +13,47 @@ import { DiskView } from './disk-view.ts';
 /** What was done to a disk while its process was down; the next start must notice it. */
 export type Damage = 'flipped' | 'swapped' | 'emptied' | 'yesterday';
 
-/** What a disk asks of the process that uses it. */
+/** The interface to the process that uses a disk. */
 export interface DiskOwner {
   /** Calls back after `ms` virtual milliseconds, if this start of the process still lives. */
   readonly later: (ms: number, run: () => void) => void;
   readonly prng: Prng;
   readonly now: () => number;
-  /** Mean milliseconds of a sync. */
+  /** Mean duration of a sync, in milliseconds. */
   readonly syncMs: number;
-  /** The process dies here: nothing of this operation happens. */
+  /** Crashes the process before the current disk operation has any effect. */
   readonly die: () => void;
   readonly violation: (text: string) => void;
-  /** What is durable of configurations may have changed. */
+  /** Called when the durable configuration state may have changed. */
   readonly onState: () => void;
 }
 
 export class SimDisk {
   memory = new MemoryDisk();
-  /** The id in its disk identity, once that was read. */
+  /** The id from the disk's identity file, once the acceptor has read it. */
   id: string | undefined;
-  /** What a loss of power would leave of its configurations. */
+  /** The configuration state that would survive a power loss. */
   state: ConfigurationState = NO_CHANGE;
-  /** Its journals, by the number of their configuration. */
+  /** A view of each journal, by configuration number. */
   readonly #views = new Map<number, DiskView>();
   damage: Damage | undefined;
-  /** Syncs take this many times as long. */
+  /** Factor by which syncs are slowed down. */
   slow = 1;
-  /** The process has as many files open as it may: no other can be opened. */
+  /** While true, opening a file fails with EMFILE. */
   noFiles = false;
   /** The next sync fails, once. */
   failSync = false;
-  /** The process dies at this operation from now, counted from 1; only operations that write count. */
+  /** Countdown of writing operations; the process crashes at the one that brings it to 0. */
   diesIn = Infinity;
-  /** It dies at the next record of several sectors, before its sync. */
+  /**
+   * If true, the process crashes just before the next sync of a journal write that spans several sectors, which can
+   * tear the record.
+   */
   diesTorn = false;
   /** The file whose sync failed, and when. */
   #failed: { readonly name: string; readonly at: number } | undefined;
 
-  /** A process begins to use the disk. */
+  /** Connects the disk to a newly started process. */
   attach(owner: DiskOwner): void {
     this.#failed = undefined;
     const { memory } = this;
@@ -66,14 +72,14 @@ export class SimDisk {
     };
   }
 
-  /** The journal of the configuration with this number. */
+  /** Returns the view of the journal of configuration `number`. */
   viewOf(number: number): DiskView {
     const view = this.#views.get(number) ?? new DiskView(number);
     this.#views.set(number, view);
     return view;
   }
 
-  /** The numbers of the configurations of which it has a journal. */
+  /** The numbers of the configurations that have a journal on this disk. */
   get journals(): number[] {
     return [...new Set([...this.memory.durableNames()].flatMap((name) => journalOf(name) ?? []))];
   }
@@ -85,12 +91,15 @@ export class SimDisk {
     for (const number of this.#views.keys()) if (mayDelete(this.state, number)) this.#views.delete(number);
   }
 
-  /** The process ends: by a kill, which leaves what was written, or with the power, which leaves what was synced and some more. */
+  /**
+   * Simulates the end of the process. A kill preserves all writes; a power loss preserves synced data and a random part
+   * of the rest.
+   */
   end(how: 'kill' | 'power', prng: Prng): void {
     this.memory = how === 'kill' ? this.memory.kill() : this.memory.crash(prng);
     this.diesIn = Infinity;
     this.diesTorn = false;
-    // What a process had open ends with it.
+    // The process's file descriptors are released when it ends.
     this.noFiles = false;
   }
 
@@ -99,7 +108,8 @@ export class SimDisk {
       owner.die();
       return new Promise(() => undefined);
     }
-    // R4: what failed is never tried again, and the process is gone before anything else happens.
+    // R4: after a failed sync, the process must exit at once. It may neither retry that file nor write anything at a
+    // later time.
     const failed = this.#failed;
     if (failed !== undefined && (op.kind === 'write' || op.kind === 'sync'))
       if (failed.name === op.name || owner.now() > failed.at)

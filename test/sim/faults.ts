@@ -1,4 +1,4 @@
-/** Does what the parts of a plan say, and ends it all when the faults are over. */
+/** Carries out the parts of a plan, and heals all faults when the fault period ends. */
 import type { Prng } from '../support/prng.ts';
 import { assertNever } from '../../shared/base/assert.ts';
 import { Batch } from '../../shared/base/batch.ts';
@@ -21,7 +21,7 @@ import type { StoreClients } from './store/clients.ts';
 
 type Node = SimAcceptor | SimProposer | SimLearner;
 
-/** Milliseconds that a disk which must be refused stays with its process, at the least, before it is put right. */
+/** Milliseconds that an acceptor gets to refuse a damaged disk before the damage is undone. */
 const VERDICT_MS = 400;
 
 export class Faults {
@@ -206,7 +206,7 @@ export class Faults {
     node.start();
   }
 
-  /** A proposer that dies again soon after each of its starts. */
+  /** Kills a proposer `times` times, `ms` apart, restarting it right after each kill. */
   #crashLoop(id: number, times: number, ms: number): void {
     const proposer = this.#world.proposers.find((p) => p.id === id);
     if (proposer === undefined || this.#isOver) return;
@@ -229,14 +229,14 @@ export class Faults {
       if (proposer.isUp) this.#crash(proposer, 'kill', ms);
     };
     proposer.drain(stop);
-    // Whoever asked for it does not wait for ever.
+    // Kill the proposer if the drain takes too long, as a supervisor would.
     this.#world.schedule.after(1_000, stop);
   }
 
   #wipe(id: number): void {
     const { learners, floors } = this.#world;
     const learner = learners.find((l) => l.id === id);
-    // An operator does this only where another disk holds what acceptors no longer have.
+    // An operator wipes a learner only if another learner holds all the slots that the acceptors have trimmed.
     const others = learners.filter((l) => l !== learner);
     const isHeld = (other: SimLearner): boolean => [...floors].every(([log, floor]) => other.durable(log) >= floor);
     if (learner === undefined || this.#hasWiped || !others.some(isHeld)) return;
@@ -331,7 +331,7 @@ export class Faults {
     }
   }
 
-  /** Runs the process on a disk that it must refuse, then puts the disk right and starts it again. */
+  /** Starts the acceptor on a damaged disk, which it must refuse. After `ms`, undoes the damage and restarts it. */
   #tryDamaged(acceptor: SimAcceptor, damage: Damage, ms: number, putRight: () => void): void {
     const { schedule } = this.#world;
     acceptor.disk.damage = damage;
@@ -368,7 +368,7 @@ export class Faults {
     one.crash('power');
     two.crash('power');
     swap();
-    // The first to be put right puts both right.
+    // Swap the disks back only once, when both acceptors are down.
     let left = 2;
     const putRight = (): void => {
       if (--left === 0) swap();
@@ -401,7 +401,10 @@ export class Faults {
     });
   }
 
-  /** Keeps an image of the disk; later the process dies and finds that image in place of its disk. Then it is out for good. */
+  /**
+   * Takes an image of the disk, and `ms` later restarts the acceptor on that stale image. The acceptor then stays out
+   * for the rest of the run.
+   */
   #yesterday(acceptor: SimAcceptor, ms: number, restart: boolean): void {
     if (!acceptor.hasSpoken) return;
     const image = acceptor.disk.memory.image();
@@ -419,7 +422,10 @@ export class Faults {
 
   // ── the end ──────────────────────────────────────────────────────────────────────────────────────────────────────────
 
-  /** Faults stop: for all, or for a core of acceptors with sound disks that holds bare quorums. */
+  /**
+   * Heals all faults and restarts the nodes. With `setup.barely`, only enough acceptors with intact disks to form
+   * quorums stay up.
+   */
   end(): void {
     this.#isOver = true;
     const { network, acceptors, setup, sets } = this.#world;
@@ -450,7 +456,7 @@ export class Faults {
   }
 }
 
-/** As few of the last ones as can still elect a leader and choose. */
+/** Returns the shortest suffix of `sound` that still contains a phase-1 and a phase-2 quorum. */
 function bareCore(sound: readonly SimAcceptor[], sets: QuorumSets): readonly SimAcceptor[] {
   const first = sound.findLastIndex((_, at) => sets.isCore(sound.slice(at).map((acceptor) => acceptor.id - 1)));
   return first < 0 ? sound : sound.slice(first);

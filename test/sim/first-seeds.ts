@@ -1,4 +1,7 @@
-/** Seeds that last found the faults which take longest. The search begins there, and goes on as usual once the code has changed. */
+/**
+ * For the injected bugs that take longest to find, the seed that last found each. The search starts there, and
+ * continues with the following seeds if that one misses it.
+ */
 export const FIRST_SEEDS: Readonly<Record<string, number>> = {
   'a ballot without its incarnation: every start of a proposer draws the same': 389,
   'the value choice takes the lowest ballot': 48,

@@ -1,4 +1,7 @@
-/** The shipped steps of init, by an operator whose calls are lost with the rest of the network, and who loses all but the saved record. */
+/**
+ * Runs the production steps of cluster initialization as an operator. Its requests cross the lossy network, and only
+ * the saved record carries over between steps.
+ */
 import { initialise } from '../../services/acceptor/reconfiguration/founding.ts';
 import { SynodError } from '../../shared/base/errors.ts';
 import { stepInit } from '../../shared/reconfiguration/init.ts';
@@ -7,7 +10,7 @@ import type { Disks } from '../../shared/membership/introduction.ts';
 import type { SimAcceptor } from './acceptor.ts';
 import type { World } from './node.ts';
 
-/** Milliseconds: for an answer, and between two steps. */
+/** The timeout of a call and the pause between two steps, in milliseconds. */
 const CALL_MS = 150;
 const PAUSE_MS = 10;
 
@@ -20,7 +23,7 @@ export class SimInit {
     this.record = record;
   }
 
-  /** Goes on until the record is finished. */
+  /** Repeats init steps until the record is marked as finished. */
   run(): void {
     const world = this.#world;
     const first = world.membersOf(undefined);

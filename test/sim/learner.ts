@@ -1,4 +1,7 @@
-/** The shipped learner, its node over its replica: on rows that forget what was not flushed, connected by the simulated network. */
+/**
+ * The production learner node and replica, running on the simulated network and on an in-memory disk that loses
+ * unflushed rows at a power failure.
+ */
 import { createHash } from 'node:crypto';
 import { compareBytes } from '../../shared/base/batch.ts';
 import { messageOf, SynodError } from '../../shared/base/errors.ts';
@@ -47,24 +50,34 @@ const PAUSE_MS = 40;
 const IMPATIENT_MS = [0, 500, 1_000];
 const READ_MS = 1_500;
 const SESSIONS_MS = 200;
-/** A stream that loses a message breaks, and is opened again within this time. Milliseconds. */
+/**
+ * Milliseconds between reconnects. A real stream that loses a message breaks and is reopened; the simulator reopens all
+ * streams periodically instead.
+ */
 const RECONNECT_MS = 1_000;
 const COPY_MS = 3_000;
 /** The longest wait for the last votes of a configuration that is closed. Milliseconds. */
 const LAST_VOTES_MS = 100;
 /**
- * A learner's queue also holds the journal position of each acceptor until it is saved. Even the smallest queue must have room beside
- * these, as that of a real learner has: positions come in the frames that bring the votes.
+ * Bytes that a learner's queue needs for each acceptor's journal position, which it holds until the next save.
+ * Positions arrive in the same frames as votes, so even the smallest simulated queue must have room beyond them, as a
+ * real one does.
  */
 const POSITION_BYTES = 250;
 
-/** It pauses after every two counters that it clears, so that much happens meanwhile. */
+/**
+ * The state machines, by log. `counters(2)` pauses after every two counters that it clears, so that other events fall
+ * inside a command.
+ */
 const MACHINES = new Map([
   [COUNTERS, counters(2)],
   [RETENTION, retention],
   [REQUESTS_MACHINE_LOG, counters()],
 ]);
-/** A command of the store has about a hundred bytes, so its log gets checkpoints of both kinds. */
+/**
+ * Checkpoint thresholds. A store command has about 100 bytes, so the store's log reaches both the slot limit and the
+ * byte limit.
+ */
 const CHECKPOINTS = { slots: 16, bytes: 700 };
 /** The kinds of rows that a log consists of. */
 const LOG_ROWS = [KINDS.progress, ...CONTENT_KINDS];
@@ -77,30 +90,30 @@ interface SessionTable {
 export class SimLearner extends SimNode {
   readonly role = 'learner' as const;
   readonly id: number;
-  /** Its setting. A change counts from its next start. */
+  /** The learner's group setting. A change takes effect at its next start. */
   group: string;
   #rows = new MemoryDisk();
-  /** The number of its disk: it is replaced when the learner is made anew. */
+  /** Counts this learner's disks; `wipe` increments it, which gives the disk a new id. */
   #disk = 1;
   #node: LearnerNode | undefined;
   #store: SimStore | undefined;
-  /** What was durable of each log when the process ended. */
+  /** For each log, the slot below which everything was durable when the process last ended. */
   readonly #heldAtEnd = new Map<string, number>();
-  /** The slots below were shown to the oracle in this start. */
+  /** For each log, the slot below which all entries have been shown to the oracle since this start. */
   readonly #shown = new Map<string, number>();
   readonly #stopped = new Set<string>();
   #asksForEnd = false;
-  /** A row of its disk was damaged. */
+  /** True once a row on this learner's disk has been damaged on purpose. */
   #isRotten = false;
-  /** The slot after which its counters were looked at last. */
+  /** The slot of the last command after which this learner's counters were checked. */
   #countersShown = -1;
   /** The newest configuration; undefined while that is the first. */
   #later: Configuration | undefined;
-  /** Its members, by position. */
+  /** The acceptors of the current configuration, by position. */
   #acceptors: readonly SimAcceptor[] = [];
   /** By acceptor: the newest stream, and whether the acceptor answered on it. */
   readonly #streams = new Map<number, { isAnswered: boolean }>();
-  /** By acceptor: the start that answered last. */
+  /** By acceptor position: the start number of the acceptor process that last answered. */
   readonly #starts = new Map<number, number>();
 
   constructor(world: World, id: number) {
@@ -113,12 +126,12 @@ export class SimLearner extends SimNode {
     return hex(this.world.stream(`${this.name}.${this.#disk}`), 32);
   }
 
-  /** The newest configuration, if it runs and knows a later one than the first. */
+  /** The newest configuration that the learner knows; undefined while it is down or knows only the first. */
   get configuration(): Configuration | undefined {
     return this.#node === undefined ? undefined : this.#later;
   }
 
-  /** The number of its list of members; 0 while it is down. */
+  /** The number of the learner's member list; 0 while the learner is down. */
   get memberList(): number {
     return this.#node?.replica.known.members()?.number ?? 0;
   }
@@ -127,7 +140,7 @@ export class SimLearner extends SimNode {
     return this.#node?.placement.follows(STORE) === false;
   }
 
-  /** Whether it has rows of the log, or still tries to learn it. */
+  /** Whether the learner has rows of the log or is still trying to learn it. Also true while the learner is down. */
   keeps(log: string): boolean {
     const node = this.#node;
     return node === undefined || node.replica.progress(log) !== undefined || node.machine.seen(log) > 0;
@@ -176,14 +189,14 @@ export class SimLearner extends SimNode {
     else this.#rows.crash(this.prng);
   }
 
-  /** Its disk is replaced by an empty one. To be called while it is down. */
+  /** Replaces the disk with an empty one. Call only while the learner is down. */
   wipe(): void {
     this.#disk++;
     this.#rows = new MemoryDisk();
     this.#heldAtEnd.clear();
   }
 
-  /** One row of a log changes on its disk. */
+  /** Corrupts one random row of a log on the learner's disk. */
   rot(): void {
     const rows: Uint8Array[] = [];
     this.#rows.damage((key, value) => {
@@ -197,7 +210,7 @@ export class SimLearner extends SimNode {
     this.#isRotten = true;
   }
 
-  /** All slots of a log below it can be read here, and were shown to the oracle. */
+  /** Returns the slot below which this learner has applied the log and shown it to the oracle. */
   next(log: string): number {
     return this.#shown.get(log) ?? 0;
   }
@@ -210,7 +223,7 @@ export class SimLearner extends SimNode {
     return unlessStopped(() => this.#node?.replica.read(log, slot, { slots: 1, bytes: 1 })[0]?.bytes);
   }
 
-  /** Gives the session table once all slots below `slot` are applied, if that happens soon. */
+  /** Passes the session table to `give` once all slots below `slot` are applied, if that happens within SESSIONS_MS. */
   sessions(log: string, slot: number, give: (table: SessionTable | 'ended') => void): void {
     const start = this.startNumber;
     this.world.stir();
@@ -224,14 +237,18 @@ export class SimLearner extends SimNode {
           if (table !== undefined) give(table);
         },
         (error: unknown) => {
-          // Otherwise it is too late, and the proposer asks again.
+          // NOT_FOUND means that the log has ended. Other errors, such as a timeout, get no answer, and the proposer
+          // asks again.
           if (this.lives(start) && error instanceof SynodError && error.code === 'NOT_FOUND') give('ended');
         },
       )
       .catch(this.world.fail.bind(this.world));
   }
 
-  /** A linearizable read (R13). Gives the end that was read, undefined when there was no answer in time. */
+  /**
+   * R13: performs a linearizable read. Calls `give` with the slot below which the read saw everything, or with
+   * undefined if it failed or timed out.
+   */
   read(log: string, give: (end: number | 'ended' | undefined) => void): void {
     const start = this.startNumber;
     this.world.stir();
@@ -246,7 +263,7 @@ export class SimLearner extends SimNode {
           if (this.lives(start)) give(isEnded ? 'ended' : undefined);
         },
       )
-      // The oracle judges in `give`; what it throws is a violation.
+      // `give` calls the oracle, so an exception from it is a violation.
       .catch(this.world.fail.bind(this.world));
   }
 
@@ -265,7 +282,7 @@ export class SimLearner extends SimNode {
         world.violation(`R3: ${this.name} reported ${log} as held up to slot ${held} and lost some of it`);
     this.#later = replica.known.later();
     this.#acceptors = world.membersOf(this.#later);
-    // The oracle hears of each result before the node acts on it.
+    // Subscribe before the node is created, so that the oracle sees each result before the node acts on it.
     onEvent(replica, 'result', ({ log, slot, command, result }) => {
       const ended = log === RETENTION ? endedBy(command.payload) : undefined;
       if (ended !== undefined) world.oracle.ended(ended);
@@ -344,7 +361,10 @@ export class SimLearner extends SimNode {
     });
   }
 
-  /** Lets a client use the store. What comes of it counts only while this process lives. */
+  /**
+   * Runs a client's request against the store. The callback that `use` resolves to runs only if this process is still
+   * alive.
+   */
   withStore(use: (store: SimStore) => Promise<() => void>): void {
     const start = this.startNumber;
     if (this.#store === undefined) return;
@@ -356,7 +376,7 @@ export class SimLearner extends SimNode {
       .catch(this.world.fail.bind(this.world));
   }
 
-  /** Shows all rows of the store, in the end. */
+  /** Has the oracle check the store's final contents at the end of a run. */
   finishStore(): void {
     const replica = this.#node?.replica;
     const next = replica?.progress(STORE)?.next;
@@ -380,7 +400,7 @@ export class SimLearner extends SimNode {
       random: prng,
       log: this.#log(),
       timing: DEFAULT_TIMING,
-      // A slice ends after a few steps, so that much happens between those of a long command.
+      // End each scheduler slice after three steps, so that other events are interleaved with a long command.
       scheduler: schedulerOn((callback) => clock.after(this.#pauseMs(), callback), 3),
       proposers: new SimProposers(this, () => this.lives(start)),
       newKey: () => Buffer.from(hex(prng, 2 * CLIENT_KEY_BYTES), 'hex'),
@@ -453,13 +473,13 @@ export class SimLearner extends SimNode {
     return { debug: say, info: say, warn: say, error: say, fatal: say };
   }
 
-  /** Shows the oracle what can be read here since the last look, and that nothing stopped which should go on. */
+  /** Shows the oracle all entries applied since the last poll, and checks that no log has stopped unexpectedly. */
   #show(): void {
     const { world } = this;
     const node = this.#node;
     if (node === undefined) return;
     for (const { log, first, next } of [...node.replica.logs()]) {
-      // What is damaged is copied again, and looked at then.
+      // Skip a damaged log: it is checked after it has been copied from another learner.
       if (node.followed.stopOf(log)?.isDamaged === true) continue;
       if (first > 0) {
         world.count('entries dropped');
@@ -468,7 +488,7 @@ export class SimLearner extends SimNode {
       if (first > (this.#shown.get(log) ?? 0)) this.#shown.set(log, first);
       for (let slot = Math.max(first, this.#shown.get(log) ?? 0); slot < next;) {
         const page = unlessStopped(() => node.replica.read(log, slot, { slots: 100, bytes: Infinity }));
-        // Damage was found just now.
+        // This read has just detected damage.
         if (page === undefined || (page.length === 0 && node.followed.stopOf(log)?.isDamaged === true)) break;
         for (const { bytes, entry, applied } of page) world.oracle.applied(this.id, log, slot++, bytes, entry, applied);
         this.#shown.set(log, slot);
@@ -484,13 +504,16 @@ export class SimLearner extends SimNode {
       }
       if (this.#stopped.has(log)) continue;
       this.#stopped.add(log);
-      // Only these logs hold what cannot be applied.
+      // Only the logs with this prefix are given entries that cannot be applied.
       if (log.startsWith(BAD_LOG)) world.count('log stopped');
       else world.violation(`R11: ${this.name} stopped ${log}: ${reason}`);
     }
   }
 
-  /** Whoever ended the log asks until it is over. */
+  /**
+   * Acts as the caller that ended ENDED_LOG: polls until the learner confirms that no more values can be chosen, then
+   * tells the oracle.
+   */
   #showEnd({ ended }: LearnerNode): void {
     const { oracle } = this.world;
     if (this.#asksForEnd || !ended.has(ENDED_LOG) || oracle.overAt(ENDED_LOG) < Infinity) return;
@@ -516,7 +539,10 @@ export class SimLearner extends SimNode {
     return this.#node?.ended.has(log) === true && ![...this.#node.machine.names()].includes(log);
   }
 
-  /** After the last command the counters must be those of the oracle, however they came to this learner. */
+  /**
+   * Checks that once the learner has applied the latest counter command, its counters equal the oracle's, whether it
+   * applied, loaded or copied them.
+   */
   #showCounters({ replica }: LearnerNode): void {
     const { last, counters } = this.world.oracle.counters;
     const next = replica.progress(COUNTERS)?.next ?? 0;
@@ -533,7 +559,10 @@ export class SimLearner extends SimNode {
 
   // ── the disk ─────────────────────────────────────────────────────────────────────────────────────────────────────────
 
-  /** Transactions and flushes take time, in their order, and end with the process. */
+  /**
+   * Wraps the disk so that transactions and flushes take virtual time. Transactions finish in order, and nothing
+   * finishes after the process has ended.
+   */
   #slowly(rows: RowDisk): RowDisk {
     const clock = this.clock();
     const wait = (meanMs: number): Promise<void> =>
@@ -555,11 +584,11 @@ export class SimLearner extends SimNode {
 
   #connect(): void {
     for (const acceptor of this.#acceptors) this.join(acceptor);
-    // A learner tells all that it knows on a new stream, so what was lost is told again.
+    // A learner resends all its comparisons on a new stream, which makes up for lost messages.
     for (const { id } of this.world.learners) if (id !== this.id) this.#node?.comparison.up(id);
   }
 
-  /** Opens its stream to an acceptor anew. */
+  /** Reopens this learner's stream to an acceptor. */
   join(acceptor: SimAcceptor): void {
     const node = this.#node;
     const [position, number] = [this.#acceptors.indexOf(acceptor), this.#number];
@@ -573,7 +602,7 @@ export class SimLearner extends SimNode {
       if (number > acceptor.number) return acceptor.hearAhead(this, number);
       if (!acceptor.admits(this, number)) return;
       acceptor.follow(this, hello, (start, frame) => {
-        // An answer on an older stream comes too late.
+        // Ignore an answer on a stream that has since been replaced.
         if (this.#streams.get(position) !== stream) return;
         stream.isAnswered = true;
         this.#starts.set(position, start);
@@ -582,7 +611,10 @@ export class SimLearner extends SimNode {
     });
   }
 
-  /** A frame of an acceptor came. One from another start than the one that answered would have come on another stream. */
+  /**
+   * Delivers a frame from an acceptor. A frame from another start of the acceptor than the one that answered the hello
+   * is dropped, because it belongs to another stream.
+   */
   hear(number: number, acceptor: number, start: number, frame: FollowFrame): void {
     if (number !== this.#number) return this.world.count('a message of another configuration');
     if (this.#starts.get(acceptor) !== start) return;
@@ -590,7 +622,7 @@ export class SimLearner extends SimNode {
     this.#node?.acceptors.heard(acceptor, frame);
   }
 
-  /** An acceptor names the newest configuration. */
+  /** Switches to the newest configuration, as reported by an acceptor. */
   reconfigure(newest: Configuration): void {
     const node = this.#node;
     if (node === undefined || newest.number <= this.#number) return;
@@ -606,7 +638,10 @@ export class SimLearner extends SimNode {
     });
   }
 
-  /** All acceptors that it knows may be gone. Other learners say whom to ask. */
+  /**
+   * Asks the other learners for a newer configuration, because all acceptors that this learner knows may have been
+   * replaced.
+   */
   #askAround(): void {
     for (const other of this.world.learners.filter((learner) => learner !== this))
       this.send(other, () => {
@@ -636,7 +671,10 @@ export class SimLearner extends SimNode {
     this.#node?.agreement.setLearners(this.#listed().length + 1, knowsAll);
   }
 
-  /** A learner that gives a log up for lost is ready, and so tells the operator that no other disk is needed. */
+  /**
+   * Simulates a DNS refresh, and checks that the learner does not declare a log lost while another learner holds more
+   * of it. Such a learner would report ready, which tells the operator that no other disk is needed.
+   */
   #lookUp(node: LearnerNode): void {
     const { world } = this;
     this.#countLearners();
@@ -717,7 +755,10 @@ export class SimLearner extends SimNode {
   }
 }
 
-/** The result, undefined if damage has just stopped the log, or its entries are gone. */
+/**
+ * Returns the result of `read`, or undefined if it fails because damage has stopped the log or the entries have been
+ * dropped.
+ */
 function unlessStopped<T>(read: () => T): T | undefined {
   try {
     return read();
@@ -741,7 +782,10 @@ function inspectStore(replica: Replica, inspect: (store: InspectedStore) => void
   });
 }
 
-/** The parts of a copy, brought back into their order as a stream does. One that is lost ends the copy by its time limit. */
+/**
+ * Puts the parts of a log copy back in order, as a real stream would deliver them. If a part is lost, the copy times
+ * out.
+ */
 class SimParts implements AsyncIterator<CopyPart> {
   readonly #parts = new Map<number, CopyPart>();
   #next = 0;

@@ -1,4 +1,4 @@
-/** `npm run sim -- …`: try to break the machines, seed after seed. See HELP. */
+/** The simulator's command line (`npm run sim -- …`). See HELP. */
 import { execFileSync } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
@@ -14,28 +14,28 @@ import { runPlan } from './world.ts';
 
 const HELP = `usage: npm run sim -- [--seeds N] [--from S] | --seed S [--keep 3,7-9] [--trace] [--open] | --planted
 
-Runs whole clusters of the shipped machines in virtual time under faults drawn from a seed, and watches them from outside.
-  --seeds N        how many seeds to run (default 200); a run says how many take a minute on this machine
-  --from S         the first of them (default 1)
+Runs whole clusters of the production code in virtual time, with faults drawn from a seed, and checks safety and liveness.
+  --seeds N        how many seeds to run (default 200); the output says how many fit in a minute on this machine
+  --from S         the first seed (default 1)
   --store          only seeds with clients of the store
   --changes        only seeds that change the acceptors, lose a zone, or move the store
-  --workers N      processes that run them (default: one for each core)
+  --workers N      number of child processes (default: one for each core)
   --keep-going     do not stop at the first violation
   --minimise S     seconds spent on shortening the history of a violation (default 30)
-  --seed S         one seed alone; it prints its plan
+  --seed S         run only this seed, and print its plan
   --keep 3,7-9     with --seed: only these parts of its plan
-  --trace          with --seed: everything that happened
+  --trace          with --seed: print every event
   --open           with --seed or --fault: write the trace into results/, and show it in the console until Ctrl-C
-  --planted        plant one fault after the other into the shipped source, and say how many seeds it takes to find each
-  --fault TEXT     with --planted: only the faults whose name begins with the text
-                   with --seed or --open: plant this one fault; without --seed, open the first seed that finds it
-  --seeds-max N    with --planted: seeds for each fault (default 2000)
+  --planted        inject each known bug into a copy of the source, and report how many seeds it takes to find it
+  --fault TEXT     with --planted: only the bugs whose name begins with the text
+                   with --seed or --open: inject this one bug; without --seed, open the first seed that finds it
+  --seeds-max N    with --planted: maximum number of seeds for each bug (default 2000)
   --json           one line of JSON at the end, and nothing else on standard output
   --out FILE       write that JSON to a file
 
 example: npm run sim -- --seeds 50 --out sim.json
-exit: 0 nothing was broken, 1 a violation (or a planted fault was not found), 2 a wrong flag,
-      3 of ${String(COVERED_FROM_SEEDS)} seeds or more none met something that they must meet now and then, so they count as not run`;
+exit: 0 no violation, 1 a violation (or an injected bug was not found), 2 a wrong flag,
+      3 a batch of ${String(COVERED_FROM_SEEDS)} seeds or more missed a required coverage event, so it counts as not run`;
 
 function usage(message: string): never {
   process.stderr.write(`${message}\n${HELP}\n`);
@@ -122,7 +122,7 @@ const say = (line: string): void => {
   if (!options.flags.json) process.stdout.write(`${line}\n`);
 };
 
-/** The commit that is run, where there is one. */
+/** Returns the current git commit, or undefined outside a checkout. */
 function commit(): string | undefined {
   try {
     return execFileSync('git', ['rev-parse', 'HEAD'], {
@@ -175,7 +175,7 @@ async function one(seed: number, run = runPlan): Promise<number> {
       if (keep === undefined || keep.includes(number)) say(`${String(number).padStart(4)}  ${describe(part)}`);
   }
   const trace = options.flags.trace ? { trace: say } : {};
-  // Loaded only now: the copies with planted faults have no console.
+  // Import the console lazily: the source copies with injected bugs do not contain it.
   const showing = options.flags.open ? await import('./open.ts') : undefined;
   const recorder = showing && new showing.Recorder();
   const result = await run(plan, { ...trace, ...(keep && { keep }), ...(recorder && { watch: recorder }) });
@@ -193,7 +193,7 @@ function progressLine({ seeds, seconds, violations, holes }: BatchResult): strin
   return `${seeds} of ${options.seeds} seeds, ${(seeds / seconds).toFixed(1)} a second, ${violations.length} violations, ${missing}`;
 }
 
-/** How many seeds take a minute at the speed of this run, as a command that goes on at the seed `from`. */
+/** Suggests a command that starts at seed `from` and takes about a minute at the speed of this run. */
 function minuteLine({ seeds, seconds }: BatchResult, from: number): string {
   const count = Math.max(1, Math.round(Number(((60 * seeds) / seconds).toPrecision(2))));
   const { workers, flags } = options;
@@ -214,14 +214,15 @@ async function many(): Promise<number> {
   let isWarned = false;
   const onProgress = (progress: BatchResult): void => {
     if (options.flags.json) return;
-    // A violation is told at once; the end, which may be far, explains it.
+    // Report a violation at once; the details follow at the end, which may be much later.
     if (progress.violations.length > told)
       process.stderr.write(`broken so far: ${progress.violations.map(({ seed }) => `seed ${seed}`).join(', ')}\n`);
     told = progress.violations.length;
     if (progress.seconds - saidAt < 5) return;
     saidAt = progress.seconds;
     process.stderr.write(`${progressLine(progress)}\n`);
-    // The first seeds are slow: the code is still being compiled.
+    // Estimate the total time only after 15 seconds, because the first seeds run slowly while the JIT compiler warms
+    // up.
     const minutes = Math.round((progress.seconds * seeds) / progress.seeds / 60);
     if (isWarned || progress.seconds < 15 || minutes < 3) return;
     isWarned = true;
@@ -243,7 +244,7 @@ async function many(): Promise<number> {
     `${result.seeds} seeds from ${from} in ${seconds.toFixed(1)} s (${(result.seeds / seconds).toFixed(1)} a second), ` +
       `${result.chosen} slots chosen, ${result.answered} answers, ${result.reads} reads, ${violations.length} violations`,
   );
-  // Seeds with changes leave some faults to the others.
+  // With --changes, missing coverage is expected, because those seeds leave out some faults.
   const isNotRun = holes.length > 0 && result.seeds >= COVERED_FROM_SEEDS && !changes;
   if (isNotRun) say('what never happened was not tested: these seeds count as not run');
   if (violations.length === 0 && result.seeds > 0) say(minuteLine(result, batch.next));
@@ -257,7 +258,7 @@ function namedFaults(): PlantedFault[] {
   return faults;
 }
 
-/** One seed with one planted fault: the seed that is named, or else the first that finds the fault. */
+/** Runs one seed with one injected bug: the seed given by --seed, or else the first that finds the bug. */
 async function onePlanted(): Promise<number> {
   const faults = namedFaults();
   const fault = faults.length === 1 ? faults[0] : faults.find(({ name }) => name === options.fault);
@@ -301,9 +302,9 @@ async function main(): Promise<number> {
   return flags.open ? usage('--open needs --seed or --fault') : many();
 }
 
-// A copy of the sources that it made is removed at its exit.
+// Exit normally on signals, so that the exit handler removes any temporary copy of the sources.
 process.on('SIGTERM', () => process.exit(143));
 process.on('SIGINT', () => process.exit(130));
-// Whoever reads has seen enough, as `head` has.
+// Exit quietly when standard output is closed, for example by `head`.
 process.stdout.on('error', () => process.exit(141));
 process.exitCode = await main();

@@ -1,28 +1,31 @@
-/** Finds a short history that still fails: leaves out parts of a plan, half of them at first and single ones in the end. */
+/** Shrinks a failing plan by removing parts: first half of them at a time, and in the end single ones. */
 import type { Part, Plan } from './plan.ts';
 import { runPlan } from './world.ts';
 
 export interface Short {
-  /** Numbers of the parts that are left. */
+  /** Indexes of the remaining parts in the original plan. */
   readonly keep: readonly number[];
   readonly parts: readonly Part[];
-  /** What it fails with. */
+  /** The violation that the shortened plan produces. */
   readonly violation: string;
-  /** Runs that it took. */
+  /** Number of runs that shrinking took. */
   readonly runs: number;
 }
 
-/** Says how a plan fails with some of its parts, undefined when it does not. */
+/** Runs a plan with only the parts in `keep`, and returns its violation, or undefined if there is none. */
 export type Fails = (keep: readonly number[]) => Promise<string | undefined>;
 
-/** `R2`, `agreement`, `liveness`: which rule a violation is of. A shorter history must break the same. */
+/**
+ * Returns the rule that a violation names, such as `R2`, `agreement` or `liveness`. A shortened plan must break the
+ * same rule.
+ */
 function ruleOf(violation: string): string {
   return violation.replace(/^Violation: /, '').split(':')[0] ?? '';
 }
 
 /**
- * Shortens a plan that fails with `violation`. Ends when nothing can be left out any more, or `isOver` says so. `fails`: default,
- * runs the plan.
+ * Shortens a plan that fails with `violation`, until no more parts can be removed or `isOver` returns true. By default,
+ * `fails` runs the plan in the simulator.
  */
 export async function minimise(
   plan: Plan,

@@ -13,10 +13,13 @@ export interface NetworkFaults {
 export class Network {
   readonly #schedule: Schedule;
   readonly #stream: (name: string) => Prng;
-  /** Chance of its own for every link, so that what happens on one changes nothing on another. */
+  /**
+   * A separate random stream for each link, so that traffic on one link does not change the fate of messages on
+   * another.
+   */
   readonly #chances = new Map<string, Prng>();
   readonly faults: NetworkFaults;
-  /** Links that are cut, one way: `from>to`, and how often. */
+  /** For each one-way link (`from>to`) that is cut, the number of overlapping faults that cut it. */
   readonly #cut = new Map<string, number>();
   lost = 0;
   duplicated = 0;
@@ -42,8 +45,8 @@ export class Network {
   }
 
   /**
-   * Delivers, perhaps never, perhaps twice, perhaps after what was sent later. `once`: never twice, as a call is. Each `lane` of
-   * a link has its own chance.
+   * Sends a message, which may be lost, duplicated or overtaken by later ones. With `once`, it is never duplicated,
+   * like an RPC. Each `lane` of a link has its own random stream.
    */
   send(from: string, to: string, deliver: () => void, once = false, lane = ''): void {
     const link = `${from}>${to}`;

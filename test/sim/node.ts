@@ -1,4 +1,4 @@
-/** What all simulated processes share: starts and ends, a clock of their own, stalls, and the network. */
+/** The base of all simulated processes: starts and crashes, a private clock, stalls, and access to the network. */
 import type { Prng } from '../support/prng.ts';
 import type { Configuration } from '../../shared/membership/configuration.ts';
 import type { Note } from '../../shared/paxos/notes.ts';
@@ -19,41 +19,44 @@ import type { StoreOracle } from './store/oracle.ts';
 import type { QuorumSets } from './quorums.ts';
 import type { Watch } from './trace-watch.ts';
 
-/** What the nodes share. */
+/** The state and services that all nodes of a run share. */
 export interface World {
   readonly setup: Setup;
   readonly schedule: Schedule;
   readonly network: Network;
   readonly oracle: Oracle;
-  /** Undefined where nobody uses the store. */
+  /** The store's oracle; undefined in seeds without a store. */
   readonly store: StoreOracle | undefined;
   readonly chain: Chain;
-  /** Of the first configuration. */
+  /** The production quorum system of the first configuration. */
   readonly quorum: QuorumSystem;
-  /** Its sets as who watches sees them. */
+  /** The same quorums, computed independently for the oracle. */
   readonly sets: QuorumSets;
   readonly limits: SessionLimits;
   readonly noOp: Uint8Array;
-  /** By id, from 1 on: those of the first configuration, then the spares. */
+  /** All acceptors in id order: the members of the first configuration, then the spares. */
   readonly acceptors: readonly SimAcceptor[];
   readonly proposers: readonly SimProposer[];
   readonly learners: readonly SimLearner[];
   /** The greatest trim floor of each log at any acceptor. */
   readonly floors: Map<string, number>;
-  /** Follows the traces of all nodes, where a test wants them. */
+  /** Receives the traces of all nodes; undefined unless the run checks or records them. */
   readonly watch: Watch | undefined;
-  /** A source of chance of its own, drawn from the seed and a name. */
+  /** Returns an independent random stream, derived from the seed and the name. */
   stream(name: string): Prng;
-  /** The acceptors of a configuration, by position; undefined is the first. */
+  /** Returns the acceptors of a configuration, by position. Undefined stands for the first configuration. */
   membersOf(configuration: Configuration | undefined): readonly SimAcceptor[];
-  /** An acceptor has come to a moment of a change, for which a fault may wait. */
+  /** Reports that an acceptor has reached a step of a reconfiguration, which may trigger a waiting fault. */
   reached(moment: Moment, acceptor: SimAcceptor): void;
   count(what: string): void;
   note(who: string, note: Note): void;
   say(who: string, text: string): void;
   fail(error: unknown): void;
   violation(text: string): void;
-  /** Promises were settled: all that waits for them runs before the next callback of the schedule. */
+  /**
+   * Call after anything that may settle a promise. The run then lets all promise callbacks finish before the next
+   * scheduled event.
+   */
   stir(): void;
 }
 
@@ -62,20 +65,23 @@ export abstract class SimNode {
   readonly name: string;
   readonly prng: Prng;
   isUp = false;
-  /** It is not started again: its disk was lost, or may be older than anybody can know. */
+  /** If true, the node is not restarted, for example because it was switched off or its disk is a stale image. */
   isOut = false;
   abstract readonly role: 'acceptor' | 'proposer' | 'learner';
   abstract readonly id: number;
-  /** Which start this is: what was scheduled for an older one is dropped. */
+  /** Counts the starts of this process. Callbacks scheduled by an earlier start are dropped. */
   #start = 0;
-  /** The node's clock: a rate, and an offset that changes at every start, so that nobody relies on a common time. */
+  /**
+   * The rate and offset of the node's clock. Both change at every start, so that code cannot rely on synchronized
+   * clocks.
+   */
   #rate = 1;
   #offset = 0;
   #stalledUntil = 0;
   #effectsLeft = Infinity;
   #onDeath: () => void = () => undefined;
 
-  /** It is empty in seeds without zones. */
+  /** The node's zone; empty in seeds without zones. */
   get zone(): string {
     return this.world.setup.zones?.[this.role][this.id - 1] ?? '';
   }
@@ -87,7 +93,7 @@ export abstract class SimNode {
   }
 
   abstract start(): void;
-  /** Ends the process. `how` matters to disks alone. */
+  /** Ends the process. `how` only affects what remains on its disk. */
   abstract crash(how: 'kill' | 'power'): void;
 
   protected begin(): void {
@@ -104,7 +110,7 @@ export abstract class SimNode {
     return this.#start;
   }
 
-  /** True while the process of this start lives. */
+  /** Whether the process is up and has not been restarted since start number `start`. */
   protected lives(start: number): boolean {
     return this.isUp && this.#start === start;
   }
@@ -114,23 +120,26 @@ export abstract class SimNode {
     return this.world.schedule.now * this.#rate + this.#offset;
   }
 
-  /** The clock jumps ahead, as after a suspended machine; timers that run stay as they are. */
+  /** Moves the clock forward, as after a machine was suspended. Pending timers are not affected. */
   jump(ms: number): void {
     this.#offset += ms;
   }
 
-  /** Stands still for so long: nothing is received, no timer fires, no sync returns. */
+  /** Freezes the process for `ms`: it receives no messages, no timer fires, and no sync returns. */
   stall(ms: number): void {
     this.#stalledUntil = Math.max(this.#stalledUntil, this.world.schedule.now + ms);
   }
 
-  /** Dies at its nth effect from now: between two messages of one turn, if that is where it is. */
+  /**
+   * Makes the process crash instead of sending its `effects`-th message from now, even between two messages of the same
+   * turn.
+   */
   dieAfter(effects: number, onDeath: () => void): void {
     this.#effectsLeft = effects;
     this.#onDeath = onDeath;
   }
 
-  /** Runs now, or when the node stands still no longer. */
+  /** Runs the callback now, or when the current stall ends. It is dropped if start number `start` has ended by then. */
   awake(start: number, run: () => void): void {
     if (!this.lives(start)) return;
     const wait = this.#stalledUntil - this.world.schedule.now;
@@ -165,7 +174,10 @@ export abstract class SimNode {
     again();
   }
 
-  /** The clock of this start of the process. What a callback settles is heard at once, and a dead process sets no timer. */
+  /**
+   * Returns the clock for this start of the process. Promises that a timer settles are handled before time advances,
+   * and a dead process sets no timers.
+   */
   protected clock(): Clock {
     const start = this.#start;
     return {
@@ -194,7 +206,7 @@ export abstract class SimNode {
     };
   }
 
-  /** To another node, over the network. False: this process ended instead. */
+  /** Sends a message to another node. Returns false if this process is down, or crashes now because of `dieAfter`. */
   send(to: SimNode, deliver: () => void, once = false): boolean {
     if (!this.isUp) return false;
     if (--this.#effectsLeft <= 0) {
@@ -214,7 +226,10 @@ export abstract class SimNode {
     return true;
   }
 
-  /** The same, without any effect on the chance of other messages, or on when this process dies. */
+  /**
+   * Like `send`, but uses a separate random stream and does not count towards `dieAfter`, so it does not affect other
+   * messages.
+   */
   sendAside(to: SimNode, deliver: () => void): void {
     const arrive = (): void => {
       to.receive(deliver);
@@ -227,7 +242,10 @@ export abstract class SimNode {
   }
 }
 
-/** A clock's rate between 1 / `drift` and `drift`, for a chance between 0 and 1. Not with `**`, which versions of Node round differently. */
+/**
+ * Maps a random number in [0, 1) to a clock rate between 1 / `drift` and `drift`. Avoids `**`, which Node versions
+ * round differently.
+ */
 export function rateOf(drift: number, chance: number): number {
   return Math.exp(Math.log(drift) * (chance * 2 - 1));
 }

@@ -1,4 +1,4 @@
-/** `--open`: a run as a recording in the console. */
+/** Implements `--open`, which shows a simulator run in the web console as a recording. */
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import pino from 'pino';
@@ -10,7 +10,7 @@ import type { SimResult } from './world.ts';
 
 export { Recorder } from './recorder.ts';
 
-/** Parts of a plan that are requests of clients. The trace shows what became of them. */
+/** Matches the kinds of plan parts that are client requests. They need no remark, because the trace shows them. */
 const REQUEST = /propose|decree|^store|^read$/;
 
 export interface Run {
@@ -30,7 +30,7 @@ export async function open({ plan, keep, recorder, result }: Run, say: (line: st
           .replace(/^.*? ms +/, '')
           .trim()}`,
       );
-  // The result has whole milliseconds, and this remark comes last.
+  // `virtualMs` is rounded to whole milliseconds, so add 0.5 to place this remark after all events.
   recorder.remark(result.virtualMs + 0.5, `seed ${plan.seed}: ${result.violation ?? 'nothing was broken'}`);
   const { lines, events, dropped } = recorder.finish();
   if (events === 0) {

@@ -1,6 +1,6 @@
 /**
- * Watches from outside: what was really sent and voted, applied and answered, and what the disks really hold; never what a node
- * says of itself. Any disagreement with the rules throws a Violation.
+ * The oracle checks the safety rules against what nodes actually send, apply and answer, and what their disks hold. It
+ * never trusts a node's internal state. A broken rule throws a Violation.
  */
 import { createHash } from 'node:crypto';
 import { Batch } from '../../shared/base/batch.ts';
@@ -32,7 +32,10 @@ export class Violation extends Error {
 
 const SEATS = 16;
 
-/** R17: for the oracle an acceptor is another one in each configuration. This is its number: in the first, its position. */
+/**
+ * R17: returns an acceptor's "seat", the number by which the oracle knows it. The same acceptor has a different seat in
+ * each configuration; in the first, the seat equals its position.
+ */
 export function seatOf(configuration: number, position: number): number {
   return (configuration - 1) * SEATS + position;
 }
@@ -47,11 +50,11 @@ interface Sent {
 }
 
 interface SlotRecord {
-  /** By ballot, and at fast ones by the value's identity as well. */
+  /** The values sent for this slot, keyed by ballot and, for fast ballots, also by the value's identity. */
   readonly ballots: Map<string, Sent>;
   chosen: Sent | undefined;
   chosenAt: number;
-  /** What it was applied as, by the first learner that applied it. */
+  /** The outcome of the slot at the first learner that applied it. */
   applied: Applied | undefined;
 }
 
@@ -61,26 +64,26 @@ interface LogRecord {
   readonly promised: Map<number, Ballot>;
   /** By acceptor and slot: the greatest ballot that it was seen to vote at. */
   readonly voted: Map<number, Map<number, Ballot>>;
-  /** Where each id took effect: the same at every learner. */
+  /** The slot in which each proposal id took effect, which must be the same at every learner. */
   readonly effects: Map<string, number>;
-  /** Proposals answered as chosen. */
+  /** The slot that was acknowledged to the client, by proposal id. */
   readonly answered: Map<string, number>;
   /** Ids that were refused with outcome none, and never sent again (R15). */
   readonly never: Set<string>;
   /** One above the greatest slot that was acknowledged, or read. */
   known: number;
-  /** Some learner dropped the entries below this slot: they may be gone before the oracle sees one applied. */
+  /** Some learner has dropped the entries below this slot, possibly before the oracle saw them applied. */
   dropped: number;
-  /** A command ended it. */
+  /** True once a command has ended the log. */
   isEnded: boolean;
-  /** Acceptors that said that they ended it. */
+  /** Seats of the acceptors that have reported the log as ended. */
   readonly endedAt: Set<number>;
-  /** When it was first said that no value can be chosen in it any more. */
+  /** The time at which a learner first confirmed that no more values can be chosen in the log. */
   overAt: number | undefined;
 }
 
 export interface OracleOptions {
-  /** The quorums of the configuration with this number: by an enumeration that is not the machines' own. */
+  /** Returns the quorums of a configuration, computed independently of the production code. */
   readonly setsOf: (configuration: number) => QuorumSets;
   readonly noOp: Uint8Array;
   readonly now: () => number;
@@ -92,7 +95,7 @@ export class Oracle {
   readonly #logs = new Map<string, LogRecord>();
   readonly #counters = new CounterModel();
   readonly #proposed = new Set<string>();
-  /** The greatest round that anybody asked for, by log. */
+  /** The greatest round that any proposer has used, by log. */
   readonly #rounds = new Map<string, number>();
   chosen = 0;
   answered = 0;
@@ -133,17 +136,20 @@ export class Oracle {
 
   // ── proposers ────────────────────────────────────────────────────────────────────────────────────────────────────────
 
-  /** A client proposes these bytes: only what somebody proposed may be chosen. */
+  /** Records a value that a client proposes. Only recorded values may be chosen. */
   proposes(bytes: Uint8Array): void {
     this.#proposed.add(text(bytes));
   }
 
-  /** Somebody asks acceptors for a round in a log. */
+  /** Records that a proposer has used a round in a log. */
   asked(name: string, round: number): void {
     this.#rounds.set(name, Math.max(round, this.#rounds.get(name) ?? 0));
   }
 
-  /** A proposer sent a Prepare: its round is the next one of this log, whatever was heard in others. */
+  /**
+   * Checks a Prepare: its round may be at most one above the greatest used in this log, regardless of rounds in other
+   * logs.
+   */
   prepares({ log, ballot }: Prepare, configuration: number): void {
     // An inherited log begins with a promise in round 1.
     const greatest = Math.max(this.#rounds.get(log) ?? 0, configuration === 1 ? 0 : 1);
@@ -152,7 +158,10 @@ export class Oracle {
     this.asked(log, ballot.round);
   }
 
-  /** A proposer sent an Accept: one value per (log, slot, classic ballot), for ever, and none that contradicts a choice (R2, R8). */
+  /**
+   * Checks an Accept: there is only ever one value per log, slot and classic ballot, and it must not contradict a
+   * chosen value (R2, R8).
+   */
   accepts(message: Accept, owner: Owner, configuration = 1): void {
     const { ballot } = message;
     const isOwners = ballot.proposer === owner.proposer && ballot.incarnation === owner.incarnation;
@@ -163,12 +172,12 @@ export class Oracle {
     this.#values(message.log, configuration, ballot, message.first, message.batch);
   }
 
-  /** Whether a phase-1 quorum of the configuration has promised its round, or a later one. */
+  /** Whether a phase-1 quorum of the configuration has promised the Accept's round, or a later one. */
   #isPromised({ log, ballot }: Accept, configuration: number): boolean {
     let promised = 0;
     for (const [seat, { round }] of this.#log(log).promised)
       if (configurationOf(seat) === configuration && round >= ballot.round) promised |= 1 << (seat % SEATS);
-    // Whoever proposes at a fast ballot, or recovers there, relies on the phase 1 of its opener.
+    // A proposal or recovery at a fast ballot relies on phase 1 by the proposer that opened that ballot.
     return ballot.round === 0 || ballot.kind !== CLASSIC || this.#options.setsOf(configuration).isPhase1(promised);
   }
 
@@ -183,9 +192,10 @@ export class Oracle {
       if (known === undefined) {
         this.#countFound(record, ballot, value);
         record.ballots.set(key, { configuration, ballot, value, voters: 0 });
-        // R8: whoever passed phase 1 above a choice has found its value.
+        // R8: a proposer that completed phase 1 at a higher ballot than the chosen one must have found the chosen
+        // value.
         const { chosen } = record;
-        // At a fast ballot nobody passed phase 1 who sends: there it is the votes that must not contradict a choice.
+        // Senders at a fast ballot do not run phase 1, so they may send any value. `#vote` checks the votes instead.
         const isAbove = chosen !== undefined && compareSent({ configuration, ballot }, chosen) > 0;
         if (isAbove && ballot.kind === CLASSIC && chosen.value !== value)
           throw new Violation(
@@ -206,7 +216,10 @@ export class Oracle {
 
   // ── acceptors ────────────────────────────────────────────────────────────────────────────────────────────────────────
 
-  /** Something left an acceptor: what it says, and whether all of it is on the acceptor's disk. */
+  /**
+   * Checks a message that an acceptor sends: its content must obey the rules and already be durable on the acceptor's
+   * disk.
+   */
   left(acceptor: number, effect: Outgoing, disk: DiskView): void {
     switch (effect.kind) {
       case 'reply': {
@@ -252,7 +265,7 @@ export class Oracle {
     this.#log(log).endedAt.add(acceptor);
   }
 
-  /** What an acceptor ended, it takes no part in again. */
+  /** Checks that an acceptor does not take part in a log that it has reported as ended. */
   #notEnded(acceptor: number, log: string): void {
     if (this.#log(log).endedAt.has(acceptor))
       throw new Violation(`${who(acceptor)} takes part in ${log} after its end`);
@@ -282,7 +295,7 @@ export class Oracle {
     this.#inherited(acceptor, message, disk);
     for (const { ballot: at, first, batch } of votes.filter((vote) => !isInherited(vote.ballot)))
       this.#voted(acceptor, message.log, { ballot: at, first, count: batch.count, batch }, false, disk);
-    // R10: what it reports from is complete. A vote that was seen to leave it is never missing.
+    // R10: for the slots that the promise covers, it must report every vote that this acceptor has ever sent.
     const mine = log.voted.get(acceptor);
     if (mine === undefined) return;
     const end = until ?? Math.max(message.highest, ...mine.keys()) + 1;
@@ -297,7 +310,10 @@ export class Oracle {
     }
   }
 
-  /** R17: a promise has every value that was chosen in an earlier configuration, and inherits none that nobody sent. */
+  /**
+   * R17: checks that a promise includes every value chosen in an earlier configuration, and that each inherited value
+   * was really sent by a proposer.
+   */
   #inherited(acceptor: number, { log: name, from, until = Infinity, votes, highest }: Promised, disk: DiskView): void {
     const chosen = new Map(this.chosenBefore(name, configurationOf(acceptor)));
     const covers = (slot: number, { first, batch }: VoteRange): boolean => first <= slot && slot < first + batch.count;
@@ -315,7 +331,10 @@ export class Oracle {
       }
   }
 
-  /** R17: the highest slot that a member names is not below one that was chosen in an earlier configuration. */
+  /**
+   * R17: checks that the highest slot which an acceptor reports is not below any slot chosen in an earlier
+   * configuration.
+   */
   #reaches(acceptor: number, name: string, highest: number): void {
     for (const [slot] of this.chosenBefore(name, configurationOf(acceptor)))
       if (slot > highest)
@@ -329,7 +348,10 @@ export class Oracle {
     this.#floor(acceptor, message.log, message.floor, disk);
   }
 
-  /** `isFresh`: it says that it votes now, not that it once did; then no higher promise may have left it before. */
+  /**
+   * Checks a vote that an acceptor reports. `isFresh` marks a vote that is being cast now, as opposed to a report of an
+   * earlier one; a fresh vote must not be below a promise that the acceptor has sent.
+   */
   #voted(
     acceptor: number,
     name: string,
@@ -363,7 +385,10 @@ export class Oracle {
     }
   }
 
-  /** R2: one vote of an acceptor at a ballot; R9: counted by value, and by the quorum of the ballot's kind. */
+  /**
+   * Counts a vote. R2: an acceptor votes for at most one value per slot and ballot. R9: a value is chosen when its
+   * voters form a phase-2 quorum, or a fast quorum at a fast ballot.
+   */
   #vote(log: LogRecord, name: string, acceptor: number, key: string, slot: number): void {
     const record = this.#slot(log, slot);
     const vote = record.ballots.get(key);
@@ -404,7 +429,7 @@ export class Oracle {
         );
   }
 
-  /** An acceptor started again: all that ever left it must have come back (R1, R3, R6). */
+  /** Checks that a restarted acceptor has recovered every promise and vote that it ever sent (R1, R3, R6). */
   recovered(acceptor: number, status: Iterable<AcceptorLogStatus>, disk: DiskView): void {
     const recovered = new Map<string, AcceptorLogStatus>();
     for (const log of status) recovered.set(log.log, log);
@@ -427,7 +452,7 @@ export class Oracle {
 
   // ── learners and clients ─────────────────────────────────────────────────────────────────────────────────────────────
 
-  /** A learner applied a slot. */
+  /** Checks that a learner applied the chosen value of a slot, with the same outcome as all other learners. */
   applied(
     learner: number,
     name: string,
@@ -457,7 +482,7 @@ export class Oracle {
       this.#effect(log, name, idOf(entry.client, entry.session, entry.sequence), slot);
   }
 
-  /** A learner applied a command of the state machine, and this was its result. */
+  /** Checks the result of a counter command at a learner against the model. */
   result(learner: number, name: string, slot: number, command: Command, result: Uint8Array): void {
     const { client, session, sequence, payload } = command;
     this.#effect(this.#log(name), name, idOf(client, session, sequence), slot);
@@ -482,7 +507,7 @@ export class Oracle {
     log.effects.set(id, slot);
   }
 
-  /** A command that ends the log took effect. Its entries may be gone before anybody applied them. */
+  /** Records that a command has ended the log. Its entries may then be dropped before any learner has applied them. */
   ended(name: string): void {
     const log = this.#log(name);
     log.isEnded = true;
@@ -493,23 +518,23 @@ export class Oracle {
     return this.#log(name).isEnded;
   }
 
-  /** A learner says that no value can be chosen in the log any more. */
+  /** Records a learner's confirmation that no more values can be chosen in the log. */
   over(name: string): void {
     this.#log(name).overAt ??= this.#options.now();
   }
 
-  /** When it was first said that no value can be chosen in the log any more. */
+  /** Returns when `over` was first called for the log, or Infinity. */
   overAt(name: string): number {
     return this.#logs.get(name)?.overAt ?? Infinity;
   }
 
-  /** A learner holds no entries of the log below this slot, because the log keeps only its newest. */
+  /** Records that a learner has dropped the log's entries below a slot because of a retention limit. */
   dropped(name: string, below: number): void {
     const log = this.#log(name);
     log.dropped = Math.max(log.dropped, below);
   }
 
-  /** A client was told that its proposal is chosen at the slot. */
+  /** Checks an acknowledgement to a client that its proposal was chosen in `slot`. */
   answer(name: string, client: string, session: number, sequence: number, slot: number, entry: Uint8Array): void {
     const log = this.#log(name);
     const id = idOf(client, session, sequence);
@@ -528,7 +553,7 @@ export class Oracle {
     this.answered++;
   }
 
-  /** A client was told the value of a decree. */
+  /** Checks the value of a decree that was returned to a client. */
   decree(name: string, payload: Uint8Array, proposed: Uint8Array, isOwn: boolean): void {
     const log = this.#log(name);
     const value = this.chosenAt(name, 0)?.value;
@@ -539,7 +564,10 @@ export class Oracle {
     this.answered++;
   }
 
-  /** A client was told that an id it sent once had no effect; it never sends it again (R15). */
+  /**
+   * R15: records that a proposal, sent once and never retried, was refused with outcome 'none'. It must never take
+   * effect.
+   */
   refused(name: string, client: string, session: number, sequence: number): void {
     const log = this.#log(name);
     const id = idOf(client, session, sequence);
@@ -549,12 +577,12 @@ export class Oracle {
     log.never.add(id);
   }
 
-  /** A linearizable read begins; returns what it must at least see. */
+  /** Call when a linearizable read begins. Returns the slot below which the read must see everything. */
   readBegan(name: string): number {
     return this.#log(name).known;
   }
 
-  /** It answered with all slots below `end`. */
+  /** Checks a linearizable read that saw all slots below `end`. `atLeast` is what `readBegan` returned. */
   readEnded(name: string, atLeast: number, end: number): void {
     this.reads++;
     if (end < atLeast)
@@ -599,7 +627,10 @@ export class Oracle {
     return voters;
   }
 
-  /** At the end: every acknowledged proposal took effect, once, where it was said; or nobody saw its entry before it was dropped. */
+  /**
+   * Checks at the end of a run that every acknowledged proposal took effect in the acknowledged slot, unless its entry
+   * was dropped before the oracle saw it.
+   */
   finish(): void {
     for (const [name, log] of this.#logs)
       for (const [id, slot] of log.answered) {
@@ -633,7 +664,9 @@ function who(seat: number): string {
   return seat < SEATS ? `acceptor ${seat}` : `position ${seat % SEATS} of configuration ${configurationOf(seat)}`;
 }
 
-/** Every ballot of a configuration is above all of the one before. */
+/**
+ * Orders ballots across configurations: every ballot of a later configuration is above all ballots of an earlier one.
+ */
 function compareSent(a: Pick<Sent, 'configuration' | 'ballot'>, b: Pick<Sent, 'configuration' | 'ballot'>): number {
   return a.configuration - b.configuration || compareBallots(a.ballot, b.ballot);
 }
@@ -649,7 +682,7 @@ function idOf(client: string, session: number, sequence: number): string {
   return `${client.slice(0, 8)}/${session}#${sequence}`;
 }
 
-/** What was said of a vote. */
+/** A vote as an acceptor's message reports it. */
 interface SaidVote {
   readonly ballot: Ballot;
   readonly first: number;
@@ -658,18 +691,26 @@ interface SaidVote {
   readonly identity?: string | undefined;
 }
 
-/** At a classic ballot there is one value; at a fast one its identity tells it from others. */
+/**
+ * Returns the key of a sent value. A classic ballot has only one value; at a fast ballot the identity distinguishes
+ * several.
+ */
 function sentKey(configuration: number, ballot: Ballot, identity: string | undefined): string {
   return `${configuration}.${ballot.round}.${ballot.proposer}.${ballot.incarnation}.${ballot.kind}/${identity ?? ''}`;
 }
 
-/** The same as the shipped rule, by another hash function's code. */
+/**
+ * Computes the identity of a value at a fast ballot like the production code, but with Node's SHA-256 implementation.
+ */
 export function identityBySight(ballot: Ballot, bytes: Uint8Array): string | undefined {
   if (ballot.kind === CLASSIC) return undefined;
   return createHash('sha256').update(bytes).digest('hex').slice(0, 32);
 }
 
-/** What a client wanted stored; two sendings of it may differ in what they acknowledge. */
+/**
+ * Returns the client's payload in an entry. Two attempts of one proposal share it, although their `acknowledged` fields
+ * may differ.
+ */
 function payloadOf(bytes: Uint8Array): string | undefined {
   const entry = decodeEntry(bytes);
   return entry.kind === 'command' ? text(entry.payload) : undefined;

@@ -1,4 +1,7 @@
-/** Seeds that found something once, and stay. A change of what a plan draws makes them other runs; then they are found anew. */
+/**
+ * Seeds that once found a bug, kept as regression tests. Changing the random draws of a plan changes what these seeds
+ * do, so replacements must then be found.
+ */
 export interface PinnedSeed {
   readonly seed: number;
   readonly why: string;

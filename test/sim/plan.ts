@@ -1,6 +1,6 @@
 /**
- * What a seed stands for: a cluster, and an explicit list of parts, faults and operations with their times. All of it is drawn
- * before anything runs, so that parts can be left out one by one and the rest stays as it was (minimise.ts).
+ * Turns a seed into a plan: a cluster setup and a list of timed parts, each a fault or a client operation. Everything
+ * is drawn before the run starts, so minimise.ts can remove single parts without changing the others.
  */
 import type { CounterCommand } from '../../shared/machine/counters.ts';
 import { machineLog } from '../../shared/machine/machines.ts';
@@ -17,7 +17,7 @@ import { drawRequests, hasRequests, type RequestDoing } from './requests/plan.ts
 import { drawQuorums, QuorumSets, type SimQuorums } from './quorums.ts';
 import { drawStore, drawStoreSetup, type StoreDoing, type StoreSetup } from './store/plan.ts';
 
-/** How a cluster is made. Times in milliseconds. */
+/** The parameters of the simulated cluster. Times are in milliseconds. */
 export interface Setup {
   readonly acceptors: number;
   readonly quorums: SimQuorums;
@@ -27,20 +27,23 @@ export interface Setup {
   readonly delayMs: number;
   /** Mean time of a sync. */
   readonly syncMs: number;
-  /** Clocks run up to so many times as fast or as slow. */
+  /** Maximum factor by which a node's clock runs fast or slow. */
   readonly drift: number;
   readonly probeMs: number;
   readonly segmentBytes: number;
-  /** The journal is full at so many segments. */
+  /** Journal capacity, in segments. */
   readonly segments: number;
-  /** Some values are of many sectors. */
+  /** Whether some values span several disk sectors. */
   readonly large: boolean;
   readonly sessionsMax: number;
-  /** Init hands the acceptors their roster. Otherwise they find it on their disks. */
+  /**
+   * If true, the cluster is initialized during the run. Otherwise the acceptors start with a roster already on their
+   * disks.
+   */
   readonly isNew: boolean;
-  /** Faults and operations begin within this time. */
+  /** Length of the fault period. All faults and client operations begin within it. */
   readonly faultsMs: number;
-  /** When faults stop, acceptors beyond bare quorums stay down. */
+  /** If true, only a minimal set of acceptors that forms quorums stays up after the faults end. */
   readonly barely: boolean;
   /** Most Accepts that finish slots below a watermark are lost, so that leaders are asked for the same slots again. */
   readonly losesFinishing?: boolean;
@@ -51,9 +54,9 @@ export interface Setup {
   readonly zones?: Zones;
   /** The learners are in two groups, between which the store moves. */
   readonly hasGroups?: boolean;
-  /** Undefined: nobody uses the store. */
+  /** Undefined in seeds without a store. */
   readonly store: StoreSetup | undefined;
-  /** Undefined: the first configuration stays. */
+  /** Undefined in seeds without reconfiguration. */
   readonly changes?: ChangesSetup;
 }
 
@@ -62,13 +65,16 @@ export type Doing =
   | { readonly kind: 'propose'; readonly client: number; readonly log: string; readonly payload: string }
   | { readonly kind: 'decree'; readonly client: number; readonly log: string; readonly payload: string }
   | { readonly kind: 'fast-propose'; readonly client: number; readonly log: string; readonly payload: string }
-  /** By one of two clients that share their ids. */
+  /** A proposal by one of two clients that share their ids. */
   | { readonly kind: 'twin-propose'; readonly client: number; readonly log: string; readonly payload: string }
   | { readonly kind: 'fast-decree'; readonly client: number; readonly log: string; readonly payload: string }
   | { readonly kind: 'read'; readonly log: string; readonly learner: number }
-  /** Init runs again: with its record, with one that adopts the id, or with a new one for the same id, which no shipped command makes. */
+  /**
+   * Runs init again. 'kept' reuses the saved record, 'adopted' uses one that adopts the existing cluster id, and
+   * 'forged' uses a new record with the same id, which no real command creates.
+   */
   | { readonly kind: 'init'; readonly record: 'kept' | 'adopted' | 'forged' }
-  /** Acceptors that wait for this learner after a restart go on without it. */
+  /** Tells restarted acceptors that are waiting for this learner to continue without it. */
   | { readonly kind: 'excuse'; readonly learner: number }
   | { readonly kind: 'move'; readonly log: string; readonly to: number }
   | { readonly kind: 'drain'; readonly proposer: number; readonly ms: number }
@@ -86,9 +92,9 @@ export type Doing =
       readonly shape: string;
       readonly links: readonly string[];
       readonly ms: number;
-      /** Times that it comes and goes. */
+      /** Number of times that the links are cut and healed. */
       readonly flaps: number;
-      /** Links heal one after the other within this time. */
+      /** Each link heals after a random extra delay of up to this many milliseconds. */
       readonly stagger: number;
     }
   // processes
@@ -129,13 +135,13 @@ export interface Plan {
 
 const DECREES = 6;
 const FAST_DECREES = 8;
-/** Clients that propose FAST, whatever the setup says of the others. */
+/** Number of clients that use the FAST protocol, in addition to `Setup.clients`. */
 export const FAST_CLIENTS = 3;
 /** Each feature is drawn from a random stream of its own, so adding one leaves the plans of the seeds that do not get it unchanged. */
 const QUORUM_STREAM = 40 << 16;
 const SHORTAGE_STREAM = 47 << 16;
 const BAD_ENTRY_STREAM = 0x0bad1003;
-/** Logs that hold what cannot be applied begin with this. They stop; all others must finish. */
+/** Name prefix of the logs that get entries which cannot be applied. These logs stop; all others must finish. */
 export const BAD_LOG = 'bad-';
 
 const ROT_STREAM = 0x0707d15c;
@@ -146,7 +152,7 @@ const END_STREAM = 0x0e4d10a6;
 /** A log that is ended while clients use it. */
 export const ENDED_LOG = 'ended';
 const STORE_STREAM = 0x0e7cd736;
-/** What clients do with logs and decrees. */
+/** The kinds of parts that are client operations on logs and decrees. */
 const ORDINARY: ReadonlySet<string> = new Set(['propose', 'decree', 'fast-propose', 'fast-decree', 'read']);
 const COUNTERS_STREAM = 0x0c0047e5;
 const FINISHING_STREAM = 0x0fa15e00;
@@ -180,7 +186,7 @@ function drawWithoutMoves(seed: number): Plan {
 function drawPlain(seed: number): Plan {
   const prng = new Prng(seed);
   const store = new Prng(seed ^ STORE_STREAM);
-  // The loss of several machines has its own count of the learners that must stay.
+  // Seeds that lose machines calculate how many learners must survive on their own, so they get no groups.
   const isGrouped = hasGroups(seed) && !losesMachines(seed);
   const setup = {
     ...drawSetup(prng),
@@ -203,7 +209,7 @@ function drawPlain(seed: number): Plan {
     });
   drawOperations(prng, setup, parts);
   if (!prng.chance(0.08)) drawFaults(prng, setup, parts);
-  // From a source of its own: what was drawn for a seed before there was a fast path is drawn as it was.
+  // Each of these uses its own random stream, so it does not change the draws above.
   drawFast(new Prng(seed ^ 0x0fa57000), setup, parts);
   drawFastLogs(new Prng(seed ^ 0x0fa57001), setup, parts);
   drawShortages(new Prng(seed ^ SHORTAGE_STREAM), setup, parts);
@@ -215,7 +221,7 @@ function drawPlain(seed: number): Plan {
   drawEnd(new Prng(seed ^ END_STREAM), setup, parts);
   if (hasRequests(seed)) parts.push(...drawRequests(new Prng(seed ^ REQUESTS_STREAM), setup.faultsMs));
   if (setup.store === undefined) return { seed, setup, parts: inTime(parts) };
-  // Less of the rest, so that such a run takes no longer than others.
+  // Keep only 30% of the other client operations, so that a run with a store takes no longer than others.
   const fewer = parts.filter(({ kind }) => !ORDINARY.has(kind) || store.chance(0.3));
   drawStore(store, setup, fewer);
   return { seed, setup, parts: inTime(fewer) };
@@ -248,7 +254,8 @@ function drawSetup(prng: Prng): Omit<Setup, 'store'> {
     drift: prng.pick([1, 1.02, 1.02, 2]),
     probeMs: 2_000,
     segmentBytes: 32 * 1024,
-    // Learners agree every 16 slots only, so that much of every log is never trimmed and must fit.
+    // Learners compare their state only every 16 slots, so the tail of each log is never trimmed and must fit in the
+    // journal.
     segments: large ? 20 : prng.pick([4, 6]),
     large,
     sessionsMax: prng.pick([2, 10_000, 10_000]),
@@ -278,7 +285,8 @@ function drawOperations(prng: Prng, setup: Setup, parts: Part[]): void {
   for (let i = prng.pick([2, 8, 40]); i > 0; i--) {
     const begin = at();
     const log = prng.pick(logs);
-    // Several at once: a read must not join a question that was on its way when it came.
+    // Send several reads close together, to check that a read does not reuse a quorum query that started before it
+    // arrived.
     for (let n = 1 + prng.below(4); n > 0; n--)
       parts.push({ at: begin + prng.next() * 20, kind: 'read', log, learner: prng.below(setup.learners) + 1 });
   }
@@ -289,7 +297,10 @@ function drawOperations(prng: Prng, setup: Setup, parts: Part[]): void {
     parts.push({ at: at(), kind: 'drain', proposer: prng.below(setup.proposers) + 1, ms: prng.next() * 500 });
 }
 
-/** Fast decrees: alone, and in bursts of several clients that collide; on logs of their own, of Basic decrees, and of leaders. */
+/**
+ * Adds fast decrees, both single ones and colliding bursts from several clients. Most use their own logs; some use logs
+ * of Basic decrees or logs with a leader.
+ */
 function drawFast(prng: Prng, setup: Setup, parts: Part[]): void {
   for (let i = prng.pick([0, 3, 10]); i > 0; i--) {
     const begin = prng.next() * setup.faultsMs;
@@ -309,13 +320,13 @@ function drawFast(prng: Prng, setup: Setup, parts: Part[]): void {
         kind: 'fast-decree',
         client: prng.below(FAST_CLIENTS),
         log,
-        // Equal bytes of two clients are two values.
+        // Two clients may send equal bytes, which must still count as two different values.
         payload: isSame ? payload : hex(prng, 8),
       });
   }
 }
 
-/** FAST proposals in logs of many slots: of their own, and now and then in those that leaders have. */
+/** Adds FAST proposals to multi-slot logs: mostly dedicated logs, and sometimes log 'a', which also has a leader. */
 function drawFastLogs(prng: Prng, setup: Setup, parts: Part[]): void {
   const logs = prng.pick([['f'], ['f', 'g'], ['f', 'a']]);
   for (let i = prng.pick([0, 10, 30]); i > 0; i--) {
@@ -332,7 +343,7 @@ function drawFastLogs(prng: Prng, setup: Setup, parts: Part[]): void {
   }
 }
 
-/** Connections take the files that a process may have open, and the journal finds none for its next segment. */
+/** Adds periods in which an acceptor has no free file descriptors, so its journal cannot open the next segment. */
 function drawShortages(prng: Prng, setup: Setup, parts: Part[]): void {
   if (!prng.chance(0.15)) return;
   for (let i = 1 + prng.below(4); i > 0; i--) {
@@ -341,7 +352,7 @@ function drawShortages(prng: Prng, setup: Setup, parts: Part[]): void {
   }
 }
 
-/** Now and then two clients share their ids, as after a fork; from a source of its own, so that other seeds have the plans they had. */
+/** In one seed of ten, adds proposals from two clients that share their ids, as after a process fork. */
 function drawTwins(prng: Prng, setup: Setup, parts: Part[]): void {
   if (!prng.chance(0.1)) return;
   for (let i = 10 + prng.below(20); i > 0; i--) {
@@ -350,7 +361,10 @@ function drawTwins(prng: Prng, setup: Setup, parts: Part[]): void {
   }
 }
 
-/** An entry of kind 99, bytes that are none, and somebody who makes a proposer lead such a log. */
+/**
+ * Adds entries that cannot be applied (unknown kind 99, or malformed bytes), and often makes a proposer lead such a
+ * log.
+ */
 function drawBadEntries(prng: Prng, setup: Setup, parts: Part[]): void {
   if (!prng.chance(0.25)) return;
   for (let n = 1 + prng.below(3); n > 0; n--) {
@@ -363,13 +377,19 @@ function drawBadEntries(prng: Prng, setup: Setup, parts: Part[]): void {
   }
 }
 
-/** A row of one learner is damaged. What it lost is at the others, unless one of them has an empty disk. */
+/**
+ * Corrupts a row at one learner. It must recover from the others, so this is skipped if there is only one learner or
+ * the plan wipes one.
+ */
 function drawRot(prng: Prng, setup: Setup, parts: Part[]): void {
   if (setup.learners === 1 || parts.some(({ kind }) => kind === 'wipe-learner') || !prng.chance(0.3)) return;
   parts.push({ at: prng.next() * setup.faultsMs, kind: 'rot', learner: 1 + prng.below(setup.learners) });
 }
 
-/** Commands of a state machine: few names, so that they meet, and now and then one that takes long. */
+/**
+ * Adds commands for the counters state machine. They use few names so that they conflict, and include occasional
+ * long-running `clear` commands.
+ */
 function drawCounters(prng: Prng, setup: Setup, parts: Part[]): void {
   if (!prng.chance(0.5)) return;
   for (let i = prng.pick([5, 30, 90]); i > 0; i--) {
@@ -387,7 +407,10 @@ function drawCounters(prng: Prng, setup: Setup, parts: Part[]): void {
   }
 }
 
-/** Learners keep less of a log than all: not of those that are used for decrees, too, which need slot 0. */
+/**
+ * Adds retention commands, which make learners drop old entries. They avoid the logs used for decrees, which need slot
+ * 0.
+ */
 function drawRetention(prng: Prng, setup: Setup, parts: Part[]): void {
   if (!prng.chance(0.4)) return;
   for (let i = prng.pick([30, 60]); i > 0; i--) {
@@ -406,7 +429,7 @@ function drawRetention(prng: Prng, setup: Setup, parts: Part[]): void {
   }
 }
 
-/** A log is used by all protocols, and ended meanwhile. */
+/** Adds MULTI and FAST proposals and reads on one log, and a command that ends the log in the meantime. */
 function drawEnd(prng: Prng, setup: Setup, parts: Part[]): void {
   if (!prng.chance(0.3)) return;
   const log = ENDED_LOG;
@@ -494,11 +517,11 @@ function drawCut(prng: Prng, setup: Setup): Doing {
   for (const a of nodes)
     for (const b of nodes) {
       if (shape === 'full' && side.get(a) !== side.get(b)) cut(a, b, false);
-      // One side hears the other, and is not heard.
+      // Messages are lost in one direction only.
       if (shape === 'one-way' && side.get(a) === true && side.get(b) === false) cut(a, b, false);
       if (shape === 'isolate' && a === one) cut(a, b, true);
       if (shape === 'pair' && a === one && b === two) cut(a, b, prng.chance(0.5));
-      // Both sides reach one node, and not one another.
+      // The two sides cannot reach each other, but both can reach the node `one`.
       if (shape === 'bridge' && a !== one && b !== one && side.get(a) !== side.get(b)) cut(a, b, false);
       if (shape === 'roles' && a.startsWith(roles[0]) && b.startsWith(roles[1]) && prng.chance(0.7))
         cut(a, b, prng.chance(0.7));
@@ -508,7 +531,10 @@ function drawCut(prng: Prng, setup: Setup): Doing {
   return { kind: 'cut', shape, links, ms: prng.next() * prng.pick([100, 2_000]), flaps, stagger };
 }
 
-/** The atlas: disks that are lost or may be older than anybody knows belong to a minority, so that a sound quorum is left. */
+/**
+ * Adds disk damage. Permanent damage (a stale disk image) is limited to a minority of acceptors, so that a quorum with
+ * intact disks remains.
+ */
 function drawDamage(prng: Prng, setup: Setup, parts: Part[]): void {
   const { acceptors, faultsMs } = setup;
   const minority = dispensable(setup);
@@ -516,7 +542,8 @@ function drawDamage(prng: Prng, setup: Setup, parts: Part[]): void {
   const at = (): number => faultsMs * (0.2 + 0.7 * prng.next());
   for (const acceptor of damaged)
     parts.push({ at: at(), kind: 'yesterday', acceptor, ms: prng.next() * 1_000, restart: prng.chance(0.6) });
-  // These are put right after the verdict.
+  // The following kinds of damage are undone once the acceptor has had time to refuse the disk, so they may hit the
+  // other acceptors.
   const sound = minority + 1 + prng.below(acceptors - minority);
   if (prng.chance(0.2)) parts.push({ at: at(), kind: 'flip', acceptor: sound, where: prng.next(), bit: prng.below(8) });
   if (prng.chance(0.1))
@@ -526,7 +553,10 @@ function drawDamage(prng: Prng, setup: Setup, parts: Part[]): void {
     parts.push({ at: at(), kind: 'wipe-learner', learner: prng.below(setup.learners) + 1 });
 }
 
-/** How many acceptors, the first ones, may be out for good: the others hold both kinds of quorum. */
+/**
+ * Returns how many acceptors, counted from the first, may be lost permanently while the rest still form both kinds of
+ * quorum.
+ */
 function dispensable({ acceptors, quorums }: Setup): number {
   const sets = new QuorumSets(acceptors, quorums);
   const positions = Array.from({ length: acceptors }, (_, position) => position);
@@ -534,7 +564,7 @@ function dispensable({ acceptors, quorums }: Setup): number {
   return Math.min(needed, Math.ceil(acceptors / 2) - 1);
 }
 
-/** `1234.5 ms  crash of acceptor-2, power, for 300 ms`: a part for people. */
+/** Formats a plan part for output, such as `1234.5 ms  crash node=acceptor-2 how=power ms=300`. */
 export function describe({ at, ...doing }: Part): string {
   const rest = Object.entries(doing)
     .filter(([key]) => key !== 'kind')

@@ -1,13 +1,13 @@
 /**
- * Planted faults: the mistakes that careful people and teaching code make, each as an edit of the shipped source. The simulator
- * runs over a copy that has the edit; a simulator that cannot find them proves nothing.
+ * Injected bugs ("planted faults"): typical Paxos mistakes, each written as an edit of the production source. The
+ * simulator runs on a copy with the edit and must find a violation, which shows that its checks work.
  */
 import { PLANTED_IN_CHANGES } from './changes/planted.ts';
 import type { Fault } from './sources.ts';
 import { PLANTED_IN_STORE } from './store/planted.ts';
 
 export interface PlantedFault extends Fault {
-  /** It takes many seeds: looked for by `npm run sim -- --planted` alone. */
+  /** Finding this bug takes many seeds, so only `npm run sim -- --planted` looks for it. */
   readonly isSeldom?: true;
   /** Only the seeds that this flag selects can find it. */
   readonly only?: '--store' | '--changes';

@@ -1,6 +1,6 @@
 /**
- * Plants faults: copies the shipped machines and the simulator with one edit into a folder of its own, and runs seeds there in
- * a process of its own until one of them fails.
+ * Injects bugs: copies the production source and the simulator into a temporary directory, applies one edit, and runs
+ * seeds there in a child process until one fails.
  */
 import { spawn, type ChildProcess } from 'node:child_process';
 import { cpSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs';
@@ -11,17 +11,17 @@ import type { PlantedFault } from './planted.ts';
 import { plant, ROOT, sourcesFrom, writeCopy, type Sources } from './sources.ts';
 import type { runPlan } from './world.ts';
 
-/** What runs in a copy. */
+/** Returns the source files that a copy of the simulator needs. */
 export const simulatorSources = (): Sources => sourcesFrom('test/sim/main.ts', 'test/sim/worker.ts');
 
-/** How a planted fault was found. */
+/** The result of searching for one injected bug. */
 export interface Found {
   readonly name: string;
-  /** Seeds that it took, from 1 on. */
+  /** Number of seeds that were run. */
   readonly seeds: number;
-  /** The seed that found it. */
+  /** The seed that found the bug. */
   readonly seed: number | undefined;
-  /** What was seen first, undefined when it was not found. */
+  /** The first violation; undefined if the bug was not found. */
   readonly violation: string | undefined;
 }
 
@@ -33,10 +33,10 @@ export class Planter {
     this.close();
   };
 
-  /** Copies everything once. `close` removes it, and so does the end of this process. */
+  /** Makes an unmodified copy of the sources. It is removed by `close`, or when this process exits. */
   constructor() {
     process.once('exit', this.#onExit);
-    // Inside the repository, so that packages resolve.
+    // Put the copy inside the repository, so that its imports find node_modules.
     mkdirSync(join(ROOT, 'dist'), { recursive: true });
     this.#work = mkdtempSync(join(ROOT, 'dist', 'planted-'));
     writeCopy(this.clean, this.#sources);
@@ -52,7 +52,7 @@ export class Planter {
     rmSync(this.#work, { recursive: true, force: true });
   }
 
-  /** Runs up to so many seeds with the fault. Throws when its edit does not fit the source. */
+  /** Runs at most `seedsMax` seeds with the bug injected. Throws if the bug's edit does not match the source. */
   async plant(fault: PlantedFault, seedsMax: number, firstSeed = 1): Promise<Found> {
     const folder = this.#copyWith(fault);
     try {
@@ -78,7 +78,7 @@ export class Planter {
     return folder;
   }
 
-  /** Runs seeds in a folder until one fails. */
+  /** Runs seeds with the copy of the simulator in the given directory, until one fails. */
   run(
     folder: string,
     seeds: number,
@@ -111,7 +111,7 @@ export class Planter {
   }
 }
 
-/** `12  a promise is not durable: R1 …`: a row of the table. */
+/** Formats a result for the output: the number of seeds, the bug's name, and below them the violation. */
 export function rowOf({ name, seeds, violation }: Found): string {
   const seen = violation === undefined ? 'NOT FOUND' : violation.replace(/^Violation: /, '').slice(0, 110);
   return `${String(seeds).padStart(5)}  ${name}\n       ${seen}`;
@@ -119,12 +119,12 @@ export function rowOf({ name, seeds, violation }: Found): string {
 
 export interface PlantOptions {
   readonly seedsMax: number;
-  /** Faults that are looked for at once. */
+  /** Number of bugs that are searched for in parallel. */
   readonly workers: number;
   readonly onFound: (row: string) => void;
 }
 
-/** Plants these faults, one after the other at each worker. */
+/** Injects each bug separately and searches for it, `workers` bugs at a time. */
 export async function plantAll(
   faults: readonly PlantedFault[],
   { seedsMax, workers, onFound }: PlantOptions,

@@ -48,7 +48,7 @@ export class SimProposers implements Proposers {
       };
       proposer.send(learner, deliver, true);
     };
-    /** By sequence number. */
+    /** The log entries sent on this stream, by sequence number. */
     const entries = new Map<number, Uint8Array>();
     let lives = (): boolean => false;
     const onReceived = ({ welcome, chosen, refused }: ProposeStreamResponse): void => {
@@ -56,7 +56,8 @@ export class SimProposers implements Proposers {
       session ??= welcome?.session;
       if (welcome !== undefined) tell({ kind: 'welcome', session: welcome.session, leader: welcome.leader });
       for (const { firstSequence, count, firstSlot, leader } of chosen) {
-        // The slot of a request may be that of an attempt in another session. `checkRequests` judges those.
+        // A command with a request id may be answered with the slot of an attempt in another session, so
+        // `checkRequests` checks that log instead.
         for (let at = 0; at < count && log !== REQUESTS_MACHINE_LOG; at++)
           world.oracle.answer(
             log,

@@ -26,17 +26,23 @@ import type { SimAcceptor } from './acceptor.ts';
 import { hex, SimNode, type World } from './node.ts';
 import { REQUEST_ID_MS, REQUEST_LOGS } from './requests/plan.ts';
 
-/** How often it asks a learner for its configuration. Milliseconds. */
+/** Milliseconds between a proposer's requests to a learner for the newest configuration. */
 const HEARSAY_MS = 1_000;
 
-/** How long it waits for a session table before it asks another learner, too. Milliseconds. */
+/** Milliseconds that a proposer waits for a session table before it also asks another learner. */
 const HEDGE_MS = 200;
-/** Whose calls it takes. */
+/** The cluster and configuration ids that the proposer expects in request headers. */
 const EXPECTED = { cluster: 'sim', configuration: '0'.repeat(16) };
-/** Only learners propose to the logs of state machines. */
+/**
+ * Request header that identifies the caller as a learner, because only learners may propose to the logs of state
+ * machines.
+ */
 export const LEARNER_HEADER = writeHeader({ ...EXPECTED, role: 'learner', id: 1, incarnation: '0'.repeat(16) });
 
-/** Checks after each step what has to hold between steps. Handlers wait for answers as promises. */
+/**
+ * Makes the machine check its invariants after every step. Also calls `stir` after an answer, because handlers await
+ * answers as promises.
+ */
 function checkSteps(machine: Proposer, world: World): void {
   const step = machine.step.bind(machine);
   machine.step = (event, moment) => {
@@ -47,7 +53,10 @@ function checkSteps(machine: Proposer, world: World): void {
   };
 }
 
-/** The proposer builds the entries of requests itself, so no client can show them to the oracle. */
+/**
+ * Registers the entries of calls with request ids as proposed. The proposer builds those entries itself, so the client
+ * cannot show them to the oracle.
+ */
 function showRequests({ intake }: ProposerNode, world: World): void {
   const submit = intake.submit.bind(intake);
   intake.submit = (demand, onAnswer) => {
@@ -62,9 +71,12 @@ export class SimProposer extends SimNode {
   #node: ProposerNode | undefined;
   #memberList = 0;
   #owner: Owner = { proposer: 0, incarnation: '' };
-  /** The newest configuration that it has heard of; undefined while that is the first. */
+  /** The newest configuration that the proposer knows; undefined while that is the first. */
   #later: Configuration | undefined;
-  /** The acceptors to which it is connected, and the number of their configuration. Undefined between two configurations. */
+  /**
+   * The acceptors that the proposer is connected to, and their configuration number. Undefined while it switches
+   * configurations.
+   */
   #links: { readonly number: number; readonly acceptors: readonly SimAcceptor[] } | undefined;
 
   constructor(world: World, id: number) {
@@ -98,7 +110,7 @@ export class SimProposer extends SimNode {
     showRequests(node, world);
     this.#node = node;
     node.start();
-    // Also without a watch: a timer more would make it another run.
+    // Set this timer even without a trace checker, so that tracing does not change the course of a run.
     this.every(25, () => {
       world.watch?.drain(this.name);
     });
@@ -110,7 +122,10 @@ export class SimProposer extends SimNode {
         });
   }
 
-  /** An acceptor shows its list of members. A real proposer asks to lead only while it reaches a quorum; this one does not check, which is harder on the others. */
+  /**
+   * Handles a member list from an acceptor. A real proposer in the preferred zone asks to lead only while it reaches a
+   * quorum; this one does not check, which is a harder test for the others.
+   */
   hearMembers({ number, leaderZone }: ClusterMembers): void {
     if (number <= this.#memberList) return;
     this.#memberList = number;
@@ -161,7 +176,7 @@ export class SimProposer extends SimNode {
     this.#node = undefined;
     const { world } = this;
     const owner = this.#owner;
-    // Streams break, where the network lets that be heard.
+    // Peers and acceptors notice the broken streams shortly afterwards, unless their link is cut.
     for (const peer of world.proposers)
       if (peer !== this && !world.network.isCut(this.name, peer.name))
         world.schedule.after(5, () => {
@@ -182,13 +197,13 @@ export class SimProposer extends SimNode {
     this.#node?.post(event);
   }
 
-  /** From an acceptor of the configuration with this number. */
+  /** Delivers an event from an acceptor of configuration `number`, unless the proposer is in another configuration. */
   hear(number: number, event: ProposerEvent): void {
     if (number === this.#links?.number) this.post(event);
     else this.world.count('a message of another configuration');
   }
 
-  /** An acceptor names the newest configuration. */
+  /** Switches to the newest configuration, as reported by an acceptor. */
   reconfigure(newest: Configuration): void {
     if (newest.number <= (this.#later?.number ?? 1)) return;
     const { number } = newest;
@@ -206,7 +221,9 @@ export class SimProposer extends SimNode {
     });
   }
 
-  /** All acceptors that it knows may be gone. Learners say whom to ask. */
+  /**
+   * Asks a learner for a newer configuration, because all acceptors that this proposer knows may have been replaced.
+   */
   #askAround(): void {
     const learner = this.prng.pick(this.world.learners);
     this.send(learner, () => {
@@ -226,17 +243,17 @@ export class SimProposer extends SimNode {
     return this.#node?.machine.leaderOf(log) === this.id;
   }
 
-  /** The handlers of calls. Only while it is up. */
+  /** The proposer's unary RPC handlers. Use only while the proposer is up. */
   get calls(): Propose {
     return new Propose(this.#node!, this.#proposePorts());
   }
 
-  /** The handler of a stream of proposals. Only while it is up. */
+  /** Returns the handler for a proposal stream. Use only while the proposer is up. */
   serve(stream: Stream<ProposeStreamResponse>): Listener<ProposeStreamRequest> {
     return new ProposeStream(this.#node!, this.#proposePorts(), stream);
   }
 
-  /** Returns whether this start still runs. */
+  /** Returns a function that tells whether the current start of the process is still running. */
   watchLife(): () => boolean {
     const start = this.startNumber;
     return () => this.lives(start);
@@ -257,14 +274,14 @@ export class SimProposer extends SimNode {
     };
   }
 
-  /** An operator moves a log. */
+  /** Moves the leadership of a log to proposer `to`, as an operator would. */
   move(log: string, to: number): void {
     void this.#node?.intake.move(log, to).then((answer) => {
       this.world.count(answer.kind === 'chosen' ? 'leader moved' : 'leader move refused');
     });
   }
 
-  /** SIGTERM: it hands over what it leads; then `done` is called. */
+  /** Simulates SIGTERM: the proposer hands over the logs that it leads, and then `done` is called. */
   drain(done: () => void): void {
     this.#node
       ?.drain()
@@ -278,7 +295,8 @@ export class SimProposer extends SimNode {
   #toAcceptor(to: number | undefined, message: ToAcceptor): void {
     const { world } = this;
     const owner = this.#owner;
-    // Between two configurations it reaches nobody, but its round is used.
+    // Between two configurations the Prepare reaches no acceptor, but the oracle must still know that its round was
+    // used.
     if (this.#links === undefined && message.kind === 'prepare') world.oracle.asked(message.log, message.ballot.round);
     if (this.#links === undefined) return;
     const { number, acceptors } = this.#links;
@@ -307,7 +325,8 @@ export class SimProposer extends SimNode {
     const deliver = (): void => {
       peer.post({ kind: 'peer', from: this.id, message });
     };
-    // What is forwarded twice by the network would be two sendings; streams between proposers do not do that.
+    // Never duplicate a forwarded proposal: it would count as a second attempt, which real streams between proposers
+    // cannot cause.
     this.send(peer, deliver, message.kind === 'forward');
   }
 

@@ -1,10 +1,10 @@
 /**
- * Quorum systems for the simulator. What they mean is worked out here once more, as lists of sets, so that who watches does not
- * believe what it watches (shared/paxos/quorum/quorum.ts).
+ * Quorum systems for the simulator. They are reimplemented here as explicit lists of sets, so that the oracle does not
+ * depend on the code that it checks (shared/paxos/quorum/quorum.ts).
  */
 import type { Prng } from '../support/prng.ts';
 
-/** A system as a plan has it. */
+/** A quorum system as a plan describes it. */
 export type SimQuorums =
   | { readonly kind: 'majority' }
   | { readonly kind: 'sizes'; readonly phase1: number; readonly phase2: number }
@@ -30,20 +30,20 @@ const SYSTEMS: readonly (readonly [acceptors: number, SimQuorums])[] = [
   [5, { kind: 'weighted', weights: [3, 2, 2, 1, 1], phase1: 4, phase2: 6 }],
 ];
 
-/** Another system than majorities, with its number of acceptors, for one seed in four. */
+/** For one seed in four, draws a non-majority quorum system and its number of acceptors. */
 export function drawQuorums(prng: Prng): { readonly acceptors: number; readonly quorums: SimQuorums } | undefined {
   if (!prng.chance(0.25)) return undefined;
   const [acceptors, quorums] = prng.pick(SYSTEMS);
   return { acceptors, quorums };
 }
 
-/** A system for so many acceptors: majorities in half of the cases. */
+/** Draws a quorum system for the given number of acceptors: majorities half of the time. */
 export function drawQuorumsOf(prng: Prng, acceptors: number): SimQuorums {
   const others = SYSTEMS.flatMap(([size, quorums]) => (size === acceptors ? quorums : []));
   return prng.chance(0.5) ? { kind: 'majority' } : prng.pick(others);
 }
 
-/** The sets of a system as a configuration names it. */
+/** Parses a configuration's quorum setting, such as `sizes:3,2`, into its quorum sets. */
 export function setsOfSetting(setting: string, acceptors: number): QuorumSets {
   const [kind, ...fields] = setting.split(':');
   const [phase1 = 0, phase2 = 0] = (fields.at(-1) ?? '').split(/[,x]/).map(Number);
@@ -54,7 +54,7 @@ export function setsOfSetting(setting: string, acceptors: number): QuorumSets {
   return new QuorumSets(acceptors, { kind: 'weighted', weights, phase1, phase2 });
 }
 
-/** The setting that gives the shipped machines this system, with the acceptors that have these ids. */
+/** Formats a quorum system as the setting that the production code parses, for the acceptors with these ids. */
 export function settingOf(quorums: SimQuorums, ids: readonly number[]): string {
   switch (quorums.kind) {
     case 'majority':
@@ -68,12 +68,12 @@ export function settingOf(quorums: SimQuorums, ids: readonly number[]): string {
   }
 }
 
-/** Every set of acceptors, by positions, that is a quorum. */
+/** All quorums of a system. A set of acceptors is a bit mask of their positions. */
 export class QuorumSets {
   readonly #phase1: ReadonlySet<number>;
   readonly #phase2: ReadonlySet<number>;
   readonly #fast: ReadonlySet<number>;
-  /** How many acceptors may be lost, whichever they are. */
+  /** The number of acceptor losses that the system always survives, whichever acceptors are lost. */
   readonly losses: number;
 
   constructor(acceptors: number, quorums: SimQuorums) {
@@ -103,14 +103,17 @@ export class QuorumSets {
     return this.#fast.has(members);
   }
 
-  /** Whether these can elect a leader and choose. */
+  /** Whether the acceptors at these positions form both a phase-1 and a phase-2 quorum. */
   isCore(positions: readonly number[]): boolean {
     const members = positions.reduce((sum, position) => sum + 2 ** position, 0);
     return this.isPhase1(members) && this.isPhase2(members);
   }
 }
 
-/** Sets by size or weight, as small as they may be: every two of them and every phase-1 quorum have somebody in common. */
+/**
+ * Returns the fast quorums: all sets that reach the smallest size or weight at which any two of them and any phase-1
+ * quorum share an acceptor.
+ */
 function leastFast(acceptors: number, quorums: SimQuorums, phase1: ReadonlySet<number>): ReadonlySet<number> {
   const weights = quorums.kind === 'weighted' ? quorums.weights : Array.from({ length: acceptors }, () => 1);
   const all = Array.from({ length: 2 ** acceptors }, (_, members) => members);

@@ -11,7 +11,7 @@ import type { Watch } from './trace-watch.ts';
 const FILTER = { log: undefined, proposal: undefined, queueEvents: Infinity, values: true, idle: false };
 
 export class Recorder implements Watch {
-  /** One for each start of a node. */
+  /** One trace queue for each start of a node. */
   readonly #starts: { readonly member: TraceMember; readonly queue: TraceQueue }[] = [];
   readonly #running = new Map<string, () => void>();
   readonly #remarks: Remark[] = [];
@@ -36,7 +36,7 @@ export class Recorder implements Watch {
     this.#running.delete(name);
   }
 
-  /** Adds what no member reports. `at`: virtual milliseconds. */
+  /** Adds a remark about something that no member traces, such as a fault. `at` is in virtual milliseconds. */
   remark(at: number, text: string): void {
     this.#remarks.push({ wallMs: at, remark: text.slice(0, 4_096) });
   }
@@ -53,7 +53,7 @@ export class Recorder implements Watch {
     return { lines, events: events.length, dropped };
   }
 
-  // The rest serves a watch that compares the trace with what was done. A recorder keeps all events and judges nothing.
+  // The remaining methods of `Watch` are only needed to check traces. A recorder keeps all events and checks nothing.
   drain(): void {}
   toAcceptor(): void {}
   left(): void {}

@@ -1,4 +1,7 @@
-/** Virtual time: callbacks in the order of their time, and of their making where the times are equal. */
+/**
+ * The virtual clock and its event queue. Callbacks run in time order; those with equal times run in the order in which
+ * they were scheduled.
+ */
 interface Item {
   readonly at: number;
   readonly order: number;

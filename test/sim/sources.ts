@@ -1,9 +1,12 @@
-/** The source that the simulator and the model checker copy, and planted faults as edits of it. No path of the product is named, so files may move. */
+/**
+ * Copies the source for the simulator and the model checker, and injects bugs into the copy. An edit is located by its
+ * text, not by a path, so files may move.
+ */
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join, posix } from 'node:path';
 
 export interface Edit {
-  /** Exactly as it stands in the source, and in one place only. */
+  /** The text to replace. It must occur exactly once in all the sources. */
   readonly find: string;
   readonly replace: string;
 }
@@ -13,7 +16,7 @@ export interface Fault extends Edit {
   readonly also?: Edit;
 }
 
-/** Texts by their path in the repository. */
+/** File contents, by path in the repository. */
 export type Sources = ReadonlyMap<string, string>;
 
 export const ROOT = join(import.meta.dirname, '../..');
@@ -42,12 +45,15 @@ export function writeCopy(directory: string, sources: Sources): void {
   }
 }
 
-/** The files that a fault changes, with their new texts. Throws unless the text of each edit stands in exactly one place. */
+/**
+ * Returns the files that an injected bug changes, with their new contents. Throws unless the text of each edit occurs
+ * exactly once.
+ */
 export function plant(sources: Sources, fault: Fault): Sources {
   const changed = new Map<string, string>();
   for (const { find, replace } of fault.also === undefined ? [fault] : [fault, fault.also]) {
     const places = [...new Map([...sources, ...changed])]
-      // The lists of faults quote the source.
+      // Skip the lists of injected bugs, which quote the text being searched for.
       .filter(([file]) => !file.endsWith('/planted.ts'))
       .flatMap(([file, text]) => Array.from({ length: text.split(find).length - 1 }, () => ({ file, text })));
     const [place] = places;

@@ -1,6 +1,7 @@
 /**
- * Follows the traces of all nodes of a run, and judges them by what the simulated shells really did and by the oracle: what was traced
- * happened, and what happened was traced, or is counted as dropped. What a node did not hand over before it crashed is nobody's.
+ * Checks the traces of all nodes against what the simulator and the oracle saw. Every traced action must have happened,
+ * and every action must be traced or counted as dropped. Events and actions not yet collected when a node crashes are
+ * ignored.
  */
 import { formatBallot, type Ballot } from '../../shared/paxos/ballot.ts';
 import type { ToAcceptor } from '../../shared/paxos/messages.ts';
@@ -13,11 +14,11 @@ import type { Oracle } from './oracle.ts';
 interface Followed {
   readonly tracer: Tracer;
   readonly queue: TraceQueue;
-  /** What was done since the last drain. */
+  /** The node's actions since the last drain. */
   deeds: string[];
 }
 
-/** What both sides name, of one node over all its starts. */
+/** The observed actions and the traced events of one node, over all its starts. */
 interface Account {
   readonly done: Map<string, number>;
   readonly events: AnyTraceEvent[];
@@ -26,14 +27,14 @@ interface Account {
 
 type Tamper = (name: string, events: AnyTraceEvent[]) => AnyTraceEvent[];
 
-/** What a run tells whoever follows its traces. */
+/** The interface through which a run reports to a trace checker or a recorder. */
 export type Watch = Omit<TraceWatch, 'count'>;
 
 export class TraceWatch {
   readonly #queueEvents: number;
   readonly #followed = new Map<string, Followed>();
   readonly #accounts = new Map<string, Account>();
-  /** Changes what a node hands over, for controls. */
+  /** Alters a node's events, so that tests can verify that the checker notices. */
   readonly #tamper: Tamper;
 
   constructor(queueEvents: number, tamper: Tamper = (_name, events) => events) {
@@ -41,7 +42,7 @@ export class TraceWatch {
     this.#tamper = tamper;
   }
 
-  /** Events that were judged, and those that were dropped. */
+  /** The numbers of collected and of dropped events. */
   get count(): { readonly events: number; readonly dropped: number } {
     const all = [...this.#accounts.values()];
     return {
@@ -50,7 +51,7 @@ export class TraceWatch {
     };
   }
 
-  /** A node starts; its events go into the queue of one follower, which sees everything. */
+  /** Creates the tracer for a node that starts, with one unfiltered queue for its events. */
   begin(name: string, now: () => number): Tracer {
     const tracer = new Tracer(now);
     const filter = { log: undefined, proposal: undefined, queueEvents: this.#queueEvents, values: false, idle: true };
@@ -58,7 +59,7 @@ export class TraceWatch {
     return tracer;
   }
 
-  /** The follower takes what waits. */
+  /** Collects the node's queued events, and its actions since the last drain. */
   drain(name: string): void {
     const followed = this.#followed.get(name);
     if (followed === undefined) return;
@@ -109,7 +110,7 @@ export class TraceWatch {
 
   // ── the judgement ────────────────────────────────────────────────────────────────────────────────────────────────────
 
-  /** What is wrong; empty where nothing is. */
+  /** Returns all mismatches between traces and actions; empty if there are none. */
   judge(oracle: Oracle): string[] {
     const wrong: string[] = [];
     for (const name of this.#followed.keys()) this.drain(name);
@@ -149,7 +150,10 @@ function at({ log, ballot }: { readonly log: string; readonly ballot: Ballot }):
   return `${log} ${formatBallot(ballot)}`;
 }
 
-/** The same words as above, from the event; undefined for what only the trace tells. */
+/**
+ * Describes a trace event in the format that `#did` gets for actions. Returns undefined for events that have no
+ * observed counterpart.
+ */
 function deedOf(event: AnyTraceEvent): string | undefined {
   const { kind, message, log, ballot, first, count, word, peer } = event;
   if (ballot === undefined) return undefined;
@@ -160,7 +164,7 @@ function deedOf(event: AnyTraceEvent): string | undefined {
     if (message === 'ask' || message === 'prepare' || message === 'promise')
       return `sent ${message} ${where} ${String(first)} ${to}`;
     if (message === 'accept' || message === 'accepted') return `sent ${message} ${where} ${slots} ${to}`;
-    // Votes that a learner asked for again have one receiver.
+    // Peer 0 means a broadcast. Votes resent at one learner's request have a single receiver and are not compared.
     if (message === 'votes' && peer?.id === 0) return `sent votes ${where} ${slots} ${to}`;
     return message === 'reject' ? `sent reject ${where} ${word} ${to}` : undefined;
   }
@@ -169,7 +173,10 @@ function deedOf(event: AnyTraceEvent): string | undefined {
   return kind === 'voted' || kind === 'learned' || kind === 'chosen' ? `${kind} ${where} ${slots}` : undefined;
 }
 
-/** What the oracle knows better: it saw votes leave their acceptors, and counted them. */
+/**
+ * Checks a traced vote or choice against the votes that the oracle saw, and describes the contradiction if there is
+ * one.
+ */
 function contradiction(name: string, event: AnyTraceEvent, oracle: Oracle): string | undefined {
   const { kind, message, log, ballot, first = 0, count } = event;
   if (ballot === undefined) return undefined;

@@ -1,17 +1,17 @@
-/** A process of its own that runs the seeds it is sent, and sends back how each went. */
+/** A child process that runs the seeds sent by its parent and sends back each result. */
 import { simulate, type SimResult } from './world.ts';
 
 export type ToWorker = readonly number[];
 export type FromWorker = SimResult;
 
-// Only the texts of errors are reported, and refusals are many.
+// Skip stack traces for speed: a run creates many errors, and only their messages are reported.
 Error.stackTraceLimit = 0;
 
 process.on('message', (seeds: ToWorker) => {
   void run(seeds);
 });
 
-// Whoever asked is gone.
+// Exit when the parent disconnects or dies.
 process.on('disconnect', () => process.exit());
 
 async function run(seeds: ToWorker): Promise<void> {

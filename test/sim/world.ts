@@ -1,6 +1,6 @@
 /**
- * One seed: a whole cluster of shipped machines in virtual time, and the parts of its plan. First faults run and safety is
- * watched; then faults stop for a sufficient core and everything must finish within a bound.
+ * Runs one seed: a whole cluster of production nodes in virtual time, driven by the seed's plan. Safety is checked
+ * throughout. After the fault period, enough nodes are healed to form quorums, and all work must finish within HEAL_MS.
  */
 import { messageOf } from '../../shared/base/errors.ts';
 import { Prng } from '../support/prng.ts';
@@ -42,22 +42,22 @@ export interface SimResult {
   readonly reads: number;
   readonly steps: number;
   readonly virtualMs: number;
-  /** How often each thing that a run should meet now and then happened. */
+  /** How often each coverage event happened (see coverage.ts). */
   readonly coverage: Record<string, number>;
 }
 
 export interface SimOptions {
-  /** Called for whatever happens, for a trace. */
+  /** Receives a line of text for every event of the run. */
   readonly trace?: (line: string) => void;
   /** Follows the traces of all nodes and judges them at the end. */
   readonly watch?: Watch;
-  /** Numbers of the parts of the plan that are kept; default all. */
+  /** Indexes of the plan parts to run; all by default. */
   readonly keep?: readonly number[];
 }
 
 /** Everything must finish within this time after the faults ended. Virtual milliseconds. */
 const HEAL_MS = 60_000;
-/** More campaigns than this of one proposer for one log within this time are a storm. Virtual milliseconds. */
+/** A proposer that starts more than PACE elections for one log within PACE_MS virtual milliseconds fails the run. */
 const PACE = 30;
 const PACE_MS = 200;
 
@@ -68,7 +68,7 @@ export async function simulate(seed: number, options: SimOptions = {}): Promise<
 
 /** Runs a plan, or the parts of it that are kept. */
 export async function runPlan(plan: Plan, options: SimOptions = {}): Promise<SimResult> {
-  // A run gives nobody else a turn. Between two of them signals and messages of this process are heard.
+  // A run never yields to the event loop, so yield once before it to let this process handle signals and IPC messages.
   await new Promise((done) => setImmediate(done));
   return new Run(plan, options).run();
 }
@@ -92,9 +92,9 @@ class Run implements World {
   readonly #plan: Plan;
   readonly #options: SimOptions;
   readonly #clients: SimClient[] = [];
-  /** Who proposes FAST has a stream of chance of its own. */
+  /** The clients that use the FAST protocol, each with its own random stream. */
   readonly #fastClients: SimClient[] = [];
-  /** Two that share their ids. */
+  /** Two clients that share their ids, as after a process fork. */
   readonly #twins: readonly SimClient[];
   readonly #reader: SimReader;
   readonly #requests = new RequestClient(this);
@@ -103,7 +103,7 @@ class Run implements World {
   readonly #coverage: Record<string, number> = {};
   #error: unknown;
   #isStirred = false;
-  /** The latest campaigns of each proposer for each log. */
+  /** The times of the latest elections, by proposer and log. */
   readonly #campaigns = new Map<string, number[]>();
 
   constructor(plan: Plan, options: SimOptions) {
@@ -141,7 +141,8 @@ class Run implements World {
   }
 
   #makeStore(): StoreOracle {
-    // A learner with the smallest queue waits for a save at each pause, and would never catch up with clients that ask again.
+    // Pause often only during the fault period. A learner with the smallest queue waits for a save at each pause, and
+    // would otherwise never catch up with retrying clients.
     pauseOftenWhile(() => this.schedule.now < this.setup.faultsMs);
     return new StoreOracle({
       drift: this.setup.drift,
@@ -205,7 +206,7 @@ class Run implements World {
     await drained();
     while (this.#error === undefined) {
       if (!schedule.step()) break;
-      // What waits for a promise runs before time goes on.
+      // Run pending promise callbacks before virtual time advances.
       if (this.#isStirred) {
         this.#isStirred = false;
         await drained();
@@ -222,7 +223,7 @@ class Run implements World {
     if (this.#error !== undefined) return;
     this.oracle.finish();
     checkOrder(this.oracle);
-    // A proposer takes a jump of its clock for time that has passed, and lets ids expire early.
+    // A proposer cannot tell a clock jump from elapsed time, so after a jump request ids may expire early.
     const hasJump = this.#coverage['clock jump'] !== undefined;
     checkRequests(this, this.#requests.answers, hasJump ? Infinity : this.setup.drift);
     for (const learner of this.learners) learner.finishStore();
@@ -251,7 +252,7 @@ class Run implements World {
   #lagging(): string | undefined {
     for (const learner of this.learners)
       for (const log of this.oracle.logs) {
-        // The probe goes on for ever: its last slots may be under way.
+        // Skip the probe logs, which never stop growing, and the logs that are meant to stop.
         if (log.startsWith('synod.probe.') || log.startsWith(BAD_LOG)) continue;
         if (log === STORE && learner.group !== this.#faults.groups.group) continue;
         if (this.oracle.isEnded(log)) {
@@ -267,7 +268,7 @@ class Run implements World {
     return undefined;
   }
 
-  /** It speaks, and no link between it and a learner is cut. */
+  /** Whether the acceptor takes part in the newest configuration and none of its links to learners is cut. */
   #isHeard({ name, isSpeaking, number }: SimAcceptor): boolean {
     if (number < this.chain.newest.number) return false;
     const isOpen = (learner: string): boolean =>
@@ -315,13 +316,13 @@ class Run implements World {
     if (note.kind === 'leader' && note.why === 'another zone is preferred')
       this.count('a leader yields to the preferred zone');
     if (note.kind === 'campaign') this.#pace(`${who} ${note.log}`);
-    // Nobody here sends what breaks a log, but for entries that cannot be applied, in logs of their own.
+    // Only the logs that were deliberately given bad entries may stop.
     if (note.kind === 'stopped' && !note.log.startsWith(BAD_LOG))
       this.violation(`${who} stopped log ${note.log}: ${note.why}`);
     if (this.#options.trace !== undefined) this.say(who, JSON.stringify(note));
   }
 
-  /** A proposer that is refused waits before it asks again. */
+  /** Records an election, and checks that the proposer backs off instead of retrying in a tight loop. */
   #pace(whose: string): void {
     const last = this.#campaigns.get(whose) ?? [];
     this.#campaigns.set(whose, last);
@@ -348,7 +349,10 @@ class Run implements World {
   }
 }
 
-/** Resolves once no promise has anything left to do: Node runs the next tick after the last of them. */
+/**
+ * Resolves after all pending promise callbacks have run: called from one of them, `nextTick` fires once the microtask
+ * queue is empty.
+ */
 function drained(): Promise<void> {
   return new Promise((done) => {
     process.nextTick(done);

@@ -1,6 +1,7 @@
 /**
- * Watches the configurations from outside (R17). A successor is chosen when the disks of a phase-2 quorum hold votes for it at one ballot;
- * an acceptor has closed a configuration, or is complete in one, when its disk says so. Any disagreement with the rules throws a Violation.
+ * The oracle for reconfiguration (R17). It counts a successor configuration as chosen when the disks of a phase-2
+ * quorum hold votes for it at one ballot. It also reads from the disks whether an acceptor has closed a configuration,
+ * and whether it is complete in one (has inherited all earlier logs). A broken rule throws a Violation.
  */
 import { tombstoneOf } from '../../../shared/base/tombstone.ts';
 import { compareBallots, formatBallot, type Ballot } from '../../../shared/paxos/ballot.ts';
@@ -21,7 +22,7 @@ export interface Holder {
   readonly disk: string;
 }
 
-/** A configuration that is chosen, or has a vote. Sets of members are bits, by position. */
+/** A configuration that is chosen or has a vote. Sets of members are bit masks, indexed by position. */
 export interface Link {
   readonly number: number;
   readonly id: string;
@@ -29,7 +30,7 @@ export interface Link {
   readonly sets: QuorumSets;
   closed: number;
   complete: number;
-  /** Members that have handed over some of it after they closed it. */
+  /** Members that have closed this configuration and then handed over some of its logs. */
   handedOver: number;
 }
 
@@ -40,15 +41,15 @@ export class Chain {
   readonly #oracle: Oracle;
   readonly #count: (what: string) => void;
   readonly #chosen: Link[];
-  /** By the id of a configuration and a ballot. */
+  /** Votes for successors, keyed by decree (configuration id and member list number) and ballot. */
   readonly #votes = new Map<string, { readonly successor: Link; readonly decree: string; voters: number }>();
-  /** The lists of members that are chosen, encoded, from number 1 on (R18). */
+  /** R18: the chosen member lists, encoded. Index 0 holds list number 1. */
   readonly #lists: string[] = [];
-  /** The voters for a list, by decree, ballot and list. */
+  /** Bit mask of the voters for each member list, keyed by decree, ballot and list. */
   readonly #listVotes = new Map<string, number>();
-  /** What each decree has chosen: a list, or the id of a configuration. */
+  /** The value that each decree has chosen: an encoded member list, or a configuration id. */
   readonly #decided = new Map<string, string>();
-  /** Disks that have made a journal for a successor, with its number. */
+  /** The disks that have created a journal for a successor, as "<configuration number> <disk id>". */
   readonly #reserved = new Set<string>();
 
   constructor(sets: QuorumSets, oracle: Oracle, count: (what: string) => void) {
@@ -68,7 +69,10 @@ export class Chain {
     );
   }
 
-  /** The newest configuration, and the one before until a phase-2 quorum of the newest is complete. */
+  /**
+   * The configurations that must keep working: the newest, and also its predecessor until a phase-2 quorum of the
+   * newest is complete.
+   */
   get needed(): Link[] {
     const { sets, complete, number } = this.newest;
     return this.#chosen.slice(number === 1 || sets.isPhase2(complete) ? -1 : -2);
@@ -80,7 +84,7 @@ export class Chain {
     return link;
   }
 
-  /** The first configuration has this roster: there is never another. */
+  /** Records the roster of the first configuration. Throws if a different roster was recorded before. */
   formed(roster: Disks): void {
     const first = this.link(1);
     const members = [...roster].sort(([a], [b]) => a - b).map(([acceptor, disk]) => ({ acceptor, disk }));
@@ -89,25 +93,30 @@ export class Chain {
       throw new Violation('R5: the first configuration has formed a second time');
   }
 
-  /** Somebody takes this configuration for chosen. */
+  /** Checks that a configuration which some node treats as chosen really is chosen. */
   believed({ number, id }: Configuration): void {
     if (this.link(number).id !== id)
       throw new Violation(`R17: ${id} is taken for configuration ${number}, which is ${this.link(number).id}`);
   }
 
-  /** Somebody takes this list of members for chosen. */
+  /** Checks that a member list which some node treats as chosen really is chosen. */
   believedMembers(list: ClusterMembers): void {
     if (list.number > 0 && this.#lists[list.number - 1] !== textOf(list))
       throw new Violation(`R18: a list of members is taken for number ${list.number}, and is not chosen as that`);
   }
 
-  /** The oracle's name for a member of a chosen configuration; undefined for anybody else. */
+  /**
+   * Returns the oracle's number for a member of a chosen configuration (see `seatOf`), or undefined for a non-member.
+   */
   seat(number: number, who: Holder): number | undefined {
     const position = positionIn(this.#chosen[number - 1], who);
     return position < 0 ? undefined : seatOf(number, position);
   }
 
-  /** A member says something to a proposer or a learner. Returns its seat. */
+  /**
+   * Checks that an acceptor may send a message to a proposer or learner in this configuration, and returns its seat
+   * number.
+   */
   says(number: number, who: Holder): number {
     const link = this.link(number);
     const position = positionIn(link, who);
@@ -117,7 +126,10 @@ export class Chain {
     return seatOf(number, position);
   }
 
-  /** Somebody promises, votes or answers a read in a configuration: nobody may find a quorum in the one before any more. */
+  /**
+   * Call when an acceptor promises, votes or answers a read in a configuration. Checks that enough members have closed
+   * the previous configuration that no quorum can form there any more.
+   */
   inUse(number: number): void {
     if (number === 1) return;
     const { sets, closed } = this.link(number - 1);
@@ -129,9 +141,10 @@ export class Chain {
     this.#reserved.add(`${after + 1} ${disk}`);
   }
 
-  /** R3: an answer about the successor of the configuration with this id leaves an acceptor. */
+  /** R3: checks that the promise and vote which an acceptor reports in a reconfiguration ballot are already durable. */
   granted(who: Holder, decree: Decree, { promised, vote }: Register, { state }: SimDisk): void {
-    // It has heard since what the decree has chosen.
+    // Skip the check if the acceptor has since stored the decree's outcome: its register then belongs to a later
+    // decree.
     if ((state.history.at(-1)?.id ?? FIRST) !== decree.configuration || state.members.number > decree.memberList)
       return;
     const durable = state.register;
@@ -141,7 +154,10 @@ export class Chain {
       throw new Violation(`R3: what acceptor ${who.acceptor} says of the successor left it before it was durable`);
   }
 
-  /** An acceptor hands over logs of the configuration with this id to an heir in the one with this number. */
+  /**
+   * Checks and records that an acceptor hands over logs of configuration `id` to a member of configuration number
+   * `heirs`.
+   */
   handedOver(who: Holder, id: string, heirs: number, disk: SimDisk): void {
     const link = this.#chosen.find((each) => each.id === id);
     const position = positionIn(link, who);
@@ -155,7 +171,7 @@ export class Chain {
     disk.viewOf(link.number).isSealed = true;
   }
 
-  /** This is durable on an acceptor's disk. */
+  /** Checks and records the configuration state that is durable on an acceptor's disk. */
   stored(who: Holder, disk: SimDisk): void {
     const { history, journals, members, register } = disk.state;
     this.believedMembers(members);
@@ -166,7 +182,10 @@ export class Chain {
     if (register.vote !== undefined) this.#vote(this.link(number), members.number, who, register.vote);
   }
 
-  /** It has all that was chosen before, or a floor above it. */
+  /**
+   * Records that an acceptor is complete in a configuration, and checks that it holds every slot chosen in earlier
+   * ones, apart from those below its trim floor.
+   */
   #complete(link: Link, who: Holder, disk: SimDisk): void {
     if ((link.complete & bitOf(link, who)) !== 0) return;
     link.complete |= bitOf(link, who);
@@ -241,7 +260,11 @@ export class Chain {
   }
 }
 
-/** Whether a disk in this state may be without the journal of a configuration: it has inherited from it, or a phase-2 quorum has. */
+/**
+ * Whether an acceptor in this state may delete the journal of configuration `number`. It may once it has inherited that
+ * journal's logs, or once it knows a configuration two steps later, which implies that a phase-2 quorum has inherited
+ * them.
+ */
 export function mayDelete({ history, journals }: ConfigurationState, number: number): boolean {
   const isInherited = journals.some((journal) => journal.number > number && journal.isComplete);
   return isInherited || (history.at(-1)?.number ?? 1) > number + 1;

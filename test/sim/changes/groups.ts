@@ -10,8 +10,9 @@ import { AGAIN_MS, changeList } from './list.ts';
 
 export type GroupDoing =
   /**
-   * An operator moves the store to the other group, and after `ms` finishes the move or calls it off, however far the copy is.
-   * With `loss`, all learners of one group go down when the move has begun, and lose their disks if the others have all their values.
+   * An operator starts moving the store to the other group, and after `ms` finishes or cancels the move, whether or not
+   * the copy is done. With `loss`, all learners of one group crash once the move has begun. With `hasDisks` they also
+   * lose their disks, provided that the other group holds all their values.
    */
   | {
       readonly kind: 'move-store';
@@ -25,15 +26,15 @@ export type GroupDoing =
 type Move = Extract<GroupDoing, { kind: 'move-store' }>;
 
 const OTHER_GROUP = 'other';
-/** These faults count on another learner's disk, and so does the loss of a group's disks. */
+/** Faults that recover from another learner's disk. Losing a group's disks does too, so a plan never combines them. */
 const DISK_FAULTS: ReadonlySet<string> = new Set(['wipe-learner', 'rot', 'lose-zone']);
 
-/** One seed in eleven. The first twenty and the pinned ones are not among them. */
+/** Whether the seed has learner groups: one seed in eleven, excluding the first twenty and the pinned seeds. */
 export function hasGroups(seed: number): boolean {
   return seed > 20 && seed % 11 === 6;
 }
 
-/** The groups alternate, so each has a learner in two zones if there are zones. */
+/** Returns a learner's initial group. Groups alternate by id, so in seeds with zones each group spans two zones. */
 export function firstGroupOf(learner: number): string {
   return learner % 2 === 1 ? DEFAULT_GROUP : OTHER_GROUP;
 }
@@ -54,23 +55,23 @@ export function drawMoves(prng: Prng, setup: Setup, parts: readonly Part[]): Par
 }
 
 export class GroupOperator {
-  /** The group of the store, once the moves so far are over. */
+  /** The group that holds the store; updated when a move is finished or cancelled. */
   group = DEFAULT_GROUP;
   readonly #world: World;
   readonly #prng: Prng;
   readonly #do: (doing: Doing) => void;
-  /** The first one is under way. */
+  /** Queued moves; the first is in progress. */
   readonly #moves: Move[] = [];
   #refusal = '';
 
-  /** `act` does what other parts of a plan do. */
+  /** `act` carries out any other kind of plan part, such as a crash. */
   constructor(world: World, act: (doing: Doing) => void) {
     this.#world = world;
     this.#prng = world.stream('groups');
     this.#do = act;
   }
 
-  /** What the operator still waits for; undefined if nothing. */
+  /** Describes what the operator is still waiting for; undefined when everything is done. */
   get unfinished(): string | undefined {
     if (this.#moves.length > 0) return `the store is not moved. ${this.#refusal}`;
     const keeper = this.#world.learners.find((learner) => learner.group !== this.group && learner.keeps(STORE));
@@ -125,7 +126,8 @@ export class GroupOperator {
       others.some((other) => lost.every((each) => other.durable(log) >= each.durable(log)));
     const look = (): void => {
       if (lost.some(({ isUp }) => isUp)) return;
-      // A learner with another list may be about to drop the store, on the word of those that are lost.
+      // A learner with a different member list may be about to drop the store because the crashed learners reported
+      // that they hold it. Do not wipe their disks in that case.
       const mayLose = others.every((other) => other.memberList === list);
       if (!mayLose || ![...oracle.logs].every((log) => isProbeLog(log) || isSafe(log)))
         return schedule.after(AGAIN_MS, look);

@@ -4,10 +4,13 @@ import type { ClusterMembers, MembersChange } from '../../../shared/membership/m
 import type { Prng } from '../../support/prng.ts';
 import type { World } from '../node.ts';
 
-/** How long an operator waits before the next try or look. Milliseconds. */
+/** Milliseconds that an operator waits before retrying or polling again. */
 export const AGAIN_MS = 200;
 
-/** Asks one acceptor at a time until the change is made. An earlier request that is still running would undo a later change, so it waits for each. */
+/**
+ * Asks one random acceptor after another to change the member list, until one succeeds. Each attempt must be answered,
+ * or its acceptor must crash, before the next begins: a request left running could undo a later change.
+ */
 export function changeList(
   world: World,
   prng: Prng,

@@ -1,4 +1,7 @@
-/** Changes the configuration as a plan says, takes disks away, and says what is still to be done once the faults are over. */
+/**
+ * The simulated operator: changes the configuration and destroys disks as the plan says, and reports what is unfinished
+ * after the faults end.
+ */
 import { assertNever } from '../../../shared/base/assert.ts';
 import { messageOf, SynodError } from '../../../shared/base/errors.ts';
 import type { Configurations } from '../../../services/acceptor/reconfiguration/configurations.ts';
@@ -16,14 +19,14 @@ import type { ChangeDoing, Moment } from './plan.ts';
 type Change = ChangeDoing & { kind: 'change' };
 type Ambush = ChangeDoing & { kind: 'ambush' };
 
-/** An operator who hears nothing for this long asks again. Milliseconds. */
+/** Milliseconds without an answer after which the operator retries. */
 const PATIENCE_MS = 1_500;
 
 export class Operator {
   readonly #world: World;
   readonly #prng: Prng;
   readonly #fault: (doing: Doing) => void;
-  /** Changes that are tried until they are made, with what stood in the way last. */
+  /** Changes that are retried until they succeed, each with the reason for its last failure. */
   readonly #open = new Map<Change, string>();
   #ambushes: Ambush[] = [];
   /** The acceptors that have lost a disk. */
@@ -32,7 +35,7 @@ export class Operator {
   #proposer: SimAcceptor | undefined;
   #isOver = false;
 
-  /** `fault`: does one of the faults that all seeds have. */
+  /** `fault` injects one of the basic faults, such as a crash or a cut link. */
   constructor(world: World, fault: (doing: Doing) => void) {
     this.#world = world;
     this.#prng = world.stream('operator');
@@ -63,10 +66,13 @@ export class Operator {
     }
   }
 
-  /** An acceptor has come to a moment of a change. */
+  /**
+   * Called when an acceptor reaches a step of a reconfiguration. Triggers the first ambush that waits for that step.
+   */
   reached(moment: Moment, acceptor: SimAcceptor): void {
     if (moment === 'proposes') this.#proposer = acceptor;
-    // The one that proposes must hear the votes, or nothing is chosen.
+    // Never block the incoming messages of the acceptor that proposes the successor: it must receive the votes, or
+    // nothing is chosen.
     const isSpared = ({ blow }: Ambush): boolean => blow === 'deaf' && acceptor === this.#proposer;
     const ambush = this.#ambushes.find((each) => each.moment === moment && !isSpared(each));
     if (ambush === undefined) return;
@@ -76,7 +82,10 @@ export class Operator {
     });
   }
 
-  /** Faults stop. Acceptors that were switched off stay so if a learner can tell proposers where to ask. */
+  /**
+   * Called when the faults end. Acceptors that were switched off stay off only if some learner knows the newest
+   * configuration and can pass it on to the proposers.
+   */
   end(): void {
     this.#isOver = true;
     const { learners, acceptors, chain } = this.#world;
@@ -85,12 +94,14 @@ export class Operator {
     if (this.isDoomed) this.#world.count('too many disks lost');
   }
 
-  /** More disks are lost than the cluster survives. It must be safe, and need not go on. */
+  /**
+   * True if more disks are lost than the cluster tolerates. The run must then stay safe, but need not make progress.
+   */
   get isDoomed(): boolean {
     return !this.#world.chain.needed.every((link) => this.#works(link));
   }
 
-  /** What must still happen. */
+  /** Describes what must still happen before the run may end; undefined when nothing is left. */
   get unfinished(): string | undefined {
     const { chain, setup } = this.#world;
     const { number, members } = chain.newest;
@@ -98,7 +109,8 @@ export class Operator {
     const behind = living.find((acceptor) => !acceptor.isSettledIn(number));
     if (behind !== undefined)
       return `${behind.name} is not complete in configuration ${number}, or keeps the one before`;
-    // A successor that may be chosen and cannot work stands in the way of all others.
+    // A pending successor that has lost its quorums may already be chosen and blocks all other changes, so expect no
+    // more progress.
     if (!chain.pending.every((link) => this.#works(link))) return undefined;
     if (chain.pending.length > 0 && living.some(({ own }) => own?.proposed !== undefined))
       return 'a change that has a vote is not finished';
@@ -238,7 +250,7 @@ export class Operator {
     return Math.min(sets.losses, learners.length - 1, Math.max(always, reported));
   }
 
-  /** Proposers start again too, so that nobody remembers the cluster. */
+  /** Wipes all learners and restarts the proposers too, so that no member remembers the cluster. */
   #loseLearners(): void {
     const { learners, proposers } = this.#world;
     for (const node of [...learners, ...proposers]) this.#fault({ kind: 'crash', node: node.name, how: 'kill', ms: 1 });

@@ -1,4 +1,4 @@
-/** What acceptors ask one another: over the simulated network, and watched where it is answered. */
+/** Calls between acceptors, sent over the simulated network and checked by the oracle at the acceptor that answers. */
 import { SynodError } from '../../../shared/base/errors.ts';
 import type { Configurations } from '../../../services/acceptor/reconfiguration/configurations.ts';
 import { CALL_MS, type Peer } from '../../../shared/reconfiguration/peer.ts';
@@ -12,7 +12,7 @@ import {
 import type { Prng } from '../../support/prng.ts';
 import type { SimAcceptor } from '../acceptor.ts';
 
-/** One start of an acceptor. */
+/** The calling side: one start of an acceptor's process. */
 export interface Caller {
   readonly acceptor: SimAcceptor;
   readonly clock: Clock;
@@ -22,7 +22,10 @@ export interface Caller {
 
 type Ask<T> = (own: Configurations) => Promise<T>;
 
-/** So many requests arrive once more, up to so many milliseconds later: often in another configuration. */
+/**
+ * The probability that a request is delivered a second time, and the maximum delay of that duplicate. The delay is long
+ * enough that it often arrives in a later configuration.
+ */
 const ECHO = { chance: 0.05, ms: 4_000 };
 /** A seed has only a few requests about a successor, so they are repeated more often. */
 const BALLOT_ECHO_CHANCE = 0.5;
@@ -39,7 +42,7 @@ export function peerOf(caller: Caller, to: SimAcceptor): Peer {
           answer(to, ask, () => undefined);
         });
       });
-    // Mostly the connection breaks long before the time of the call is over.
+    // Usually fail a lost call early, as a broken connection would, instead of waiting for its full timeout.
     const ms = isFaulty && prng.chance(0.01) ? limitMs : Math.min(limitMs, 100 + 15 * delayMs + 50 * syncMs);
     return call(caller, to, ms, ask, isRoutine);
   };
@@ -66,7 +69,10 @@ export function peerOf(caller: Caller, to: SimAcceptor): Peer {
   };
 }
 
-/** `isRoutine`: it is made every second in all seeds, and leaves the chance of all other messages as it is. */
+/**
+ * Calls another acceptor, and rejects after `ms` without an answer. Set `isRoutine` for calls that are made every
+ * second in all seeds: they use their own random stream, so they do not affect the fate of other messages.
+ */
 export function call<T>(caller: Caller, to: SimAcceptor, ms: number, ask: Ask<T>, isRoutine: boolean): Promise<T> {
   const { acceptor: from, clock, lives } = caller;
   const send = (a: SimAcceptor, b: SimAcceptor, deliver: () => void): void => {
@@ -106,7 +112,10 @@ function answer<T>(at: SimAcceptor, ask: Ask<T>, give: (result: T | SynodError) 
   });
 }
 
-/** Shows the oracle what an acceptor answers, also to itself. */
+/**
+ * Wraps an acceptor's peer handlers so that the oracle checks every answer, including answers to the acceptor's own
+ * calls.
+ */
 export function watchAnswers(acceptor: SimAcceptor, own: Configurations): void {
   const { world, disk } = acceptor;
   const { chain } = world;
@@ -116,7 +125,7 @@ export function watchAnswers(acceptor: SimAcceptor, own: Configurations): void {
     own.peer.handOver.bind(own.peer),
   ];
   const seen = <T>(answered: Promise<T>, judge: (answer: T) => void): Promise<T> => {
-    // Not thrown: the caller would try again.
+    // Record a violation instead of rejecting the call, which the caller would simply retry.
     answered
       .then(
         (given) => {

@@ -1,4 +1,7 @@
-/** What a seed with changes of the configuration (R17) has in its plan: operators, lost disks, and faults that wait for a change. */
+/**
+ * Draws the plan parts of seeds with reconfiguration (R17): operator requests, lost disks, and faults triggered by a
+ * step of a change.
+ */
 import type { Prng } from '../../support/prng.ts';
 import { hex } from '../node.ts';
 import type { Doing, Part, Setup } from '../plan.ts';
@@ -9,40 +12,57 @@ export interface ChangesSetup {
   readonly spares: number;
   /** `replace.after`, milliseconds; undefined: never. */
   readonly replaceAfterMs: number | undefined;
-  /** Acceptors choose lists of members, and trim by those. Otherwise they keep to their settings, as they do until the first is chosen. */
+  /**
+   * Acceptors agree on member lists and use them to decide what to trim. Otherwise they use the members in their
+   * settings, as real acceptors do until the first list is chosen.
+   */
   readonly hasList?: boolean;
 }
 
-/** An acceptor makes a journal for a successor, votes for one, asks for such a vote, asks for logs, or hands some over. */
+/**
+ * Steps of a reconfiguration, in the order listed: an acceptor creates a journal for a successor, votes for one,
+ * requests such votes, requests logs, or hands logs over.
+ */
 export type Moment = 'reserves' | 'votes' | 'proposes' | 'copies' | 'hands over';
 /**
- * `write`: the power fails at one of its next writes. `apart`: it is cut off from the other acceptors. `deaf`: they still hear it.
- * `doom`: its disk is lost, whoever needs it.
+ * The fault that an ambush injects into an acceptor.
+ * - `kill`, `power`: the process is killed, or the power fails.
+ * - `write`: the power fails at one of its next writes.
+ * - `apart`: its links to the other acceptors are cut in both directions.
+ * - `deaf`: only its incoming links from the other acceptors are cut.
+ * - `lose`: its disk is lost, if the cluster can survive that.
+ * - `doom`: its disk is lost in any case.
  */
 export type Blow = 'kill' | 'power' | 'write' | 'apart' | 'deaf' | 'lose' | 'doom';
 
 export type ChangeDoing =
-  /** An operator wants these members, on the disks that they have now. One that is not patient tries once. */
+  /**
+   * An operator requests these members, with their current disks. With `isPatient` the request is retried until it
+   * succeeds; otherwise it is sent once.
+   */
   | {
       readonly kind: 'change';
       readonly members: readonly number[];
       readonly quorums: SimQuorums;
-      /** Between the plan and the request. */
+      /** Milliseconds between planning the change and requesting it. */
       readonly waitMs: number;
       readonly isPatient: boolean;
     }
   /** The acceptor comes back with an empty disk, if the cluster can do without the old one. */
   | { readonly kind: 'lose-disk'; readonly acceptor: number; readonly ms: number }
-  /** All first acceptors come back with empty disks, whoever needs the old ones. `withLearners`: so do all learners. */
+  /**
+   * All acceptors of the first configuration restart with empty disks, even if the cluster cannot survive that. With
+   * `withLearners`, all learners do too.
+   */
   | { readonly kind: 'lose-all'; readonly ms: number; readonly withLearners?: true }
   /**
-   * Machine N has acceptor N and learner N. As many of these machines as the cluster promises to survive lose all their disks, the
-   * first ones first.
+   * Machine N runs acceptor N and learner N. The listed machines lose all their disks, but only as many, from the start
+   * of the list, as the cluster promises to survive.
    */
   | { readonly kind: 'lose-machines'; readonly machines: readonly number[]; readonly ms: number }
   /** Acceptors that are not needed any more are switched off, or come back with empty disks. */
   | { readonly kind: 'retire'; readonly isEmptied: boolean }
-  /** Strikes the next acceptor that comes to this moment. */
+  /** Injects `blow` into the next acceptor that reaches the step `moment`, after a delay of `afterMs`. */
   | {
       readonly kind: 'ambush';
       readonly moment: Moment;
@@ -51,16 +71,19 @@ export type ChangeDoing =
       readonly ms: number;
     };
 
-/** What such a seed keeps of the plan that it would have otherwise. Damaged disks are left to the other seeds. */
+/**
+ * The kinds of parts that a seed with reconfiguration takes from its basic plan: 60% of THINNED and all of KEPT.
+ * Damaged acceptor disks are left to other seeds.
+ */
 const THINNED: ReadonlySet<string> = new Set(['propose', 'decree', 'fast-propose', 'fast-decree', 'twin-propose']);
 const KEPT: ReadonlySet<string> = new Set([
   ...['read', 'move', 'drain', 'weather', 'wipe-learner', 'rot', 'no-files', 'store', 'store-watch'],
 ]);
-/** Faults last so many times as long as in other seeds. */
+/** Factor by which the fault period is longer than in other seeds. */
 const STRETCH = 2;
 const ACCEPTORS_MAX = 7;
 
-/** One seed in six. The first twenty are not among them. */
+/** Whether the seed has reconfigurations: one seed in six, excluding the first twenty. */
 export function hasChanges(seed: number): boolean {
   return seed > 20 && seed % 6 === 4;
 }
@@ -100,7 +123,7 @@ export function withLostMachines(prng: Prng, setup: Setup, parts: readonly Part[
   const machines = Array.from({ length: setup.learners }, (_, i) => 1 + ((first + i) % setup.learners));
   const ms = Math.min(at, 1_000 + prng.next() * 2_500);
   return [
-    // The promise is about N losses in all, so no learner loses data in another way.
+    // The cluster promises to survive N losses in total, so remove the other faults that destroy a learner's data.
     ...parts.filter(({ kind }) => kind !== 'wipe-learner' && kind !== 'rot'),
     ...machines
       .slice(2)
@@ -109,7 +132,7 @@ export function withLostMachines(prng: Prng, setup: Setup, parts: readonly Part[
   ];
 }
 
-/** Makes a plan with changes of one without. `drawFault`: one of the faults that all seeds have, among so many acceptors. */
+/** Turns a basic plan into one with reconfigurations. `drawFault` draws one basic fault for the given setup. */
 export function withChanges(
   prng: Prng,
   plain: { readonly setup: Setup; readonly parts: readonly Part[] },
@@ -155,7 +178,7 @@ function drawChanges(prng: Prng, setup: Setup, acceptors: number, parts: Part[])
   for (const [number, at] of times.sort((a, b) => a - b).entries()) {
     if (prng.chance(0.3)) change(at + prng.next() * 4 * setup.delayMs, drawMembers(prng, ids, members), false);
     const strangers = ids.filter((id) => !members.includes(id));
-    // None of the acceptors in the settings is left.
+    // In a move, all members are replaced, so none of the acceptors named in the settings remains.
     const isMove = number === 0 && strangers.length >= 3 && prng.chance(0.6);
     members = isMove ? strangers : drawMembers(prng, ids, members);
     for (const ms of isMove ? [300, 900] : []) parts.push({ at: at + ms, kind: 'retire', isEmptied: true });
@@ -166,13 +189,19 @@ function drawChanges(prng: Prng, setup: Setup, acceptors: number, parts: Part[])
   }
 }
 
-/** Only systems whose phase-1 quorums can miss each other let `leftOpen` strike, so they are drawn more often than others. */
+/**
+ * `leftOpen` applies only to quorum systems whose phase-1 quorums can be disjoint, so those are drawn more often than
+ * others.
+ */
 function drawSuccessorQuorums(prng: Prng, acceptors: number): SimQuorums {
   const isUneven = (acceptors === 4 || acceptors === 5) && prng.chance(0.3);
   return isUneven ? { kind: 'sizes', phase1: 2, phase2: acceptors - 1 } : drawQuorumsOf(prng, acceptors);
 }
 
-/** One more, one fewer, one for another, the same, or any three to six. */
+/**
+ * Draws the next set of members: one added, one removed, one replaced, unchanged, or three to five with non-members
+ * preferred.
+ */
 function drawMembers(prng: Prng, ids: readonly number[], present: readonly number[]): number[] {
   const shuffled = (of: readonly number[]): number[] =>
     of
@@ -190,7 +219,10 @@ function drawMembers(prng: Prng, ids: readonly number[], present: readonly numbe
   return (wanted.length < 3 || wanted.length > 6 ? members : wanted).sort((a, b) => a - b);
 }
 
-/** Work of all kinds, so that a change finds slots in flight, collisions and reads. `fresh`: a log that nobody has used. */
+/**
+ * Adds a burst of client requests, so that a reconfiguration meets slots in flight, collisions and reads. `fresh` is a
+ * prefix for log names that are not used elsewhere.
+ */
 function drawBurst(prng: Prng, setup: Setup, begin: number, fresh: string, parts: Part[]): void {
   const ms = 20 + 20 * setup.delayMs + 20 * setup.syncMs;
   for (let i = 0; i < 6; i++) {
@@ -206,7 +238,10 @@ function drawBurst(prng: Prng, setup: Setup, begin: number, fresh: string, parts
   }
 }
 
-/** Where two phase-1 quorums can miss each other, one of them votes for the successor and does not hear that it is chosen. */
+/**
+ * For quorum systems whose phase-1 quorums can be disjoint, returns ambushes that make one such quorum vote for the
+ * successor and never learn that it was chosen.
+ */
 function leftOpen(quorums: SimQuorums, at: number): Part[] {
   if (quorums.kind !== 'sizes' || quorums.phase1 >= quorums.phase2) return [];
   const ambush = (): Part => ({ at, kind: 'ambush', moment: 'votes', blow: 'deaf', afterMs: 0, ms: 2_000 });

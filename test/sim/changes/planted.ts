@@ -1,7 +1,8 @@
 /**
- * Faults in changes of the configuration (R17). Most have the number of a history in test/unit/acceptor/reconfiguration/histories.test.ts. Two of
- * those have no line to edit. 10: the successor is no slot of a log, so nothing can fill its place. 16: what learners hold is not inherited.
- * The model checker finds 8, as "different inherited values count as a broken rule".
+ * Injected bugs in reconfiguration (R17). Most carry the number of a scenario in
+ * test/unit/acceptor/reconfiguration/histories.test.ts. Scenarios 10 and 16 have no line to edit: the successor is not
+ * a slot of a log, so nothing can take its place (10), and learners' data is not inherited (16). Scenario 8 is covered
+ * by the model checker's bug "different inherited values count as a broken rule".
  */
 import type { PlantedFault } from '../planted.ts';
 

@@ -12,22 +12,31 @@ export type Zones = Readonly<Record<'acceptor' | 'proposer' | 'learner', readonl
 export type ZoneDoing =
   /** An operator prefers a zone for the leaders, or none. */
   | { readonly kind: 'prefer-zone'; readonly zone: string }
-  /** All members of a zone lose their disks, and are away for so long. The operator declares the zone lost, and then builds it anew. */
+  /**
+   * All members of a zone lose their disks and stay down for `ms`. The operator then declares the zone lost and
+   * rebuilds it.
+   */
   | { readonly kind: 'lose-zone'; readonly zone: string; readonly ms: number };
 
-/** In the first and the last layout, the learners of zone `a` are enough holders by their number, so only the rule for zones protects the data. */
+/**
+ * In the first and last layouts, zone `a` alone has enough learners to allow trimming by count, so only the zone rule
+ * protects the data.
+ */
 const LAYOUTS: readonly Zones[] = [
   { acceptor: ['a', 'b', 'witness'], proposer: ['a', 'b'], learner: ['a', 'a', 'b', 'b'] },
   { acceptor: ['a', 'a', 'b', 'b', 'witness'], proposer: ['a', 'b'], learner: ['a', 'a', 'b', 'b'] },
   { acceptor: ['a', 'b', 'c'], proposer: ['a', 'b', 'c'], learner: ['a', 'a', 'b', 'c'] },
 ];
 const FAULTS_MS = 10_000;
-/** The promise is about the loss of one zone, so no disk is lost in another way. */
+/**
+ * The kinds of parts taken from the basic plan. None destroys a disk, because the cluster only promises to survive the
+ * loss of one zone.
+ */
 const KEPT: ReadonlySet<string> = new Set([
   ...['propose', 'decree', 'fast-propose', 'read', 'move', 'drain', 'weather', 'store', 'store-watch'],
 ]);
 
-/** One seed in twelve. The first twenty are not among them. */
+/** Whether the seed has zones: one seed in twelve, excluding the first twenty. */
 export function hasZones(seed: number): boolean {
   return seed > 20 && seed % 12 === 7;
 }
@@ -39,7 +48,10 @@ export function drawLayout(prng: Prng): Pick<Setup, 'acceptors' | 'quorums' | 'p
   return { ...counts, quorums: { kind: 'majority' }, zones };
 }
 
-/** Makes a plan that loses a zone of one that has a layout. The learners elsewhere are down before, so that acceptors would trim without them if they could. */
+/**
+ * Adds the loss of a zone to a plan that has zones. The learners in other zones are down for a while beforehand, so
+ * that acceptors would trim without them if they were allowed to.
+ */
 export function withLostZone(
   prng: Prng,
   plain: { readonly setup: Setup; readonly parts: readonly Part[] },
@@ -69,15 +81,15 @@ export function withLostZone(
 }
 
 export class ZoneOperator {
-  /** What the operator still waits for; undefined if nothing. */
+  /** Describes what the operator is still waiting for; undefined when everything is done. */
   unfinished: string | undefined;
   readonly #world: World;
   readonly #prng: Prng;
   readonly #do: (doing: Doing) => void;
-  /** The cluster has once been able to lose each zone. It must stay so, whatever happens then. */
+  /** True once the cluster could survive the loss of any one zone. From then on it must always be able to. */
   #isPromised = false;
 
-  /** `act` does what other parts of a plan do. */
+  /** `act` carries out any other kind of plan part, such as a lost disk. */
   constructor(world: World, act: (doing: Doing) => void) {
     this.#world = world;
     this.#prng = world.stream('zones');
@@ -90,7 +102,10 @@ export class ZoneOperator {
     else if (this.#isPromised) this.#lose(part.zone, part.ms);
   }
 
-  /** Slots that acceptors trimmed before they knew the zones may be in one zone only, until the other learners have caught up. */
+  /**
+   * Polls until the cluster can survive the loss of any zone. Slots trimmed before the acceptors knew the zones may
+   * exist in only one zone until the other learners catch up.
+   */
   #watch(zones: Zones): void {
     const { acceptors, learners, floors, schedule } = this.#world;
     const members = [...acceptors, ...learners];

@@ -1,4 +1,4 @@
-/** At the end of a run, these judge request ids and the order of a session by what was chosen and applied (R12). */
+/** R12: checks request ids and ordered sessions at the end of a run, against what was chosen and applied. */
 import { decodeEntry } from '../../../shared/machine/entry.ts';
 import type { Command } from '../../../shared/machine/entry.ts';
 import { requestTag } from '../../../shared/machine/requests.ts';
@@ -23,7 +23,10 @@ function* commandsOf(oracle: Oracle, log: string): Iterable<Chosen> {
   }
 }
 
-/** The client of the ordered log gives no value up, so the numbers of each session take effect as 1, 2, 3, … */
+/**
+ * Checks that each ordered session's values took effect in the order 1, 2, 3, … There are no gaps, because the client
+ * never abandons a value in this log.
+ */
 export function checkOrder(oracle: Oracle): void {
   const last = new Map<number, number>();
   for (const { slot, command, isApplied } of commandsOf(oracle, ORDERED_LOG)) {
@@ -40,7 +43,10 @@ export function checkOrder(oracle: Oracle): void {
 
 const idOf = (tag: Uint8Array | undefined): string => tag?.subarray(0, 16).toHex() ?? '';
 
-/** `drift`: clocks run up to so many times too fast. */
+/**
+ * Checks the effects and answers of all calls with request ids. `drift` is the maximum factor by which a clock runs
+ * fast.
+ */
 export function checkRequests(world: World, answers: readonly RequestAnswer[], drift: number): void {
   for (const log of REQUEST_LOGS) {
     const commands = [...commandsOf(world.oracle, log)].filter(({ isApplied }) => isApplied !== false);
@@ -53,7 +59,10 @@ export function checkRequests(world: World, answers: readonly RequestAnswer[], d
   }
 }
 
-/** An id takes effect again only after an entry has let it expire, and no entry does so before the id has had its time. */
+/**
+ * Checks that a request id takes effect again only after a log entry has expired it, and that no entry expires an id
+ * before `lifetimeMs` has passed.
+ */
 function checkEffects(world: World, log: string, commands: readonly Chosen[], lifetimeMs: number): void {
   const chosenAt = (slot: number): number => world.oracle.chosenAt(log, slot)?.at ?? Infinity;
   const effects = new Map<string, number>();
@@ -73,7 +82,10 @@ function checkEffects(world: World, log: string, commands: readonly Chosen[], li
   }
 }
 
-/** An answer names a slot in which this id took effect with this value, and all answers with that slot have one result. */
+/**
+ * Checks that each answer names a slot in which its request id took effect with its value, and that all answers for one
+ * slot have the same result.
+ */
 function checkAnswers(world: World, commands: readonly Chosen[], answers: readonly RequestAnswer[]): void {
   const results = new Map<number, string | undefined>();
   for (const { log, request, slot, result } of answers) {

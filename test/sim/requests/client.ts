@@ -1,4 +1,4 @@
-/** A caller with request ids. It sends each request to any member, again and again, until it has an answer. */
+/** A client that uses request ids. It retries each request at random members until it gets an answer. */
 import { SynodError } from '../../../shared/base/errors.ts';
 import { requestTag } from '../../../shared/machine/requests.ts';
 import { PROTOCOLS } from '../../../shared/wire/codec/client.ts';
@@ -14,13 +14,13 @@ import type { RequestDoing } from './plan.ts';
 export interface RequestAnswer {
   readonly log: string;
   readonly request: RequestDoing;
-  /** Undefined if the id was refused as that of another value. */
+  /** Undefined if the request was refused because its id was already used with another value. */
   readonly slot: number | undefined;
   readonly result?: string;
 }
 
 export class RequestClient {
-  /** Those to all attempts, also late ones. */
+  /** The answers to all attempts, including late ones. */
   readonly answers: RequestAnswer[] = [];
   readonly #world: World;
   readonly #open = new Set<RequestDoing>();

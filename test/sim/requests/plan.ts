@@ -7,7 +7,10 @@ export const REQUESTS_LOG = 'requests';
 export const REQUESTS_MACHINE_LOG = machineLog('tallies');
 export const REQUEST_LOGS: readonly string[] = [REQUESTS_LOG, REQUESTS_MACHINE_LOG];
 
-/** Ids are short-lived and few here, so that they expire, and logs run out of room for them. */
+/**
+ * The lifetime of a request id and the limit per log. Both are small here, so that ids expire and logs run out of room
+ * for them.
+ */
 export const REQUEST_ID_MS = 1_500;
 export const REQUESTS_MAX = 12;
 
@@ -15,7 +18,10 @@ export interface RequestDoing {
   readonly kind: 'request';
   readonly id: string;
   readonly payload: string;
-  /** It is proposed to a plain log in one of two ways, or executed at a learner. */
+  /**
+   * 'multi' and 'fast' propose the request to a plain log with that protocol; 'execute' sends it to a learner's state
+   * machine.
+   */
   readonly way: 'multi' | 'fast' | 'execute';
 }
 
@@ -26,7 +32,7 @@ interface OrderedDoing {
   readonly payload: string;
 }
 
-/** One seed in thirteen. The first twenty are not among them. */
+/** Whether the seed has request ids: one seed in thirteen, excluding the first twenty. */
 export function hasRequests(seed: number): boolean {
   return seed > 20 && seed % 13 === 4;
 }

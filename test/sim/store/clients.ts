@@ -1,4 +1,7 @@
-/** Clients of the store. Each asks until it is answered; one that does not know what became of a change asks for it anew. */
+/**
+ * Simulated clients of the store. Each retries until it is answered; a change with an unknown outcome is sent again as
+ * a new request.
+ */
 import { SynodError } from '../../../shared/base/errors.ts';
 import { Refusal } from '../../../shared/kv/errors.ts';
 import { isReadOnly } from '../../../shared/kv/txn.ts';
@@ -15,10 +18,10 @@ import type { SimStore } from './node.ts';
 import { encodeOldCommand } from './old-commands.ts';
 import type { Call, StoreOracle } from './oracle.ts';
 
-/** How long a client waits for an answer, and before it asks again. Milliseconds. */
+/** The timeout of a call, and the maximum pause before a retry, in milliseconds. */
 const ANSWER_MS = 2_000;
 const AGAIN_MS = 200;
-/** A watch that hears nothing for so long goes on elsewhere. Milliseconds. */
+/** Milliseconds without a message after which a watch reconnects to a random learner. */
 const SILENCE_MS = 1_200;
 
 type WatchPart = Extract<Part, { readonly kind: 'store-watch' }>;
@@ -37,7 +40,7 @@ export class StoreClients {
     this.#prng = world.stream('store');
   }
 
-  /** What is not done yet; undefined if all is. */
+  /** Describes what must still happen before the run may end; undefined when nothing is left. */
   get unfinished(): string | undefined {
     const { overdue, model } = this.#oracle;
     if (this.#open > 0) return `${this.#open} calls of the store are not answered`;
@@ -64,7 +67,7 @@ export class StoreClients {
   #proposeOld(what: StoreCall, learner: SimLearner): void {
     if (what.do === 'get') return;
     const { number } = this.#oracle.begin(learner.name);
-    // No client has heard of a revision yet, so the number of puts stands for it.
+    // Before the upgrade no client has seen a revision, so the number of puts stands in for the current one.
     if (what.do === 'put') this.#oldPuts++;
     const command = encodeOldCommand(number, requestOf(what, this.#oldPuts, String(number)));
     learner.receive(() => {
@@ -110,7 +113,7 @@ export class StoreClients {
     );
   }
 
-  /** Resolves with what judges the answer. */
+  /** Sends a request to the store, and resolves with a function that has the oracle check the response. */
   async #send(what: StoreCall, call: Call, learner: string, store: SimStore): Promise<() => void> {
     const { heard } = this.#oracle;
     if (what.do === 'get') {
@@ -124,7 +127,7 @@ export class StoreClients {
     if (request.$case === 'txn' && isReadOnly(request.value)) {
       const { response, ...seen } = await store.readTxn(request.value);
       return () => {
-        // Which range was refused is not told.
+        // A refusal does not say which of the transaction's ranges caused it, so it cannot be checked.
         if (response instanceof Refusal) return;
         for (const [at, { request: op }] of (response.succeeded
           ? request.value.success
@@ -145,15 +148,17 @@ export class StoreClients {
   }
 }
 
-/** A watch that begins again where it was, at whatever learner answers. */
+/** A watch that reconnects to a random learner after a silence, and resumes at the revision where it stopped. */
 class StoreWatch {
   readonly #world: World;
   readonly #oracle: StoreOracle;
   readonly #prng: Prng;
   readonly #part: WatchPart;
-  /** It has had everything below; 0 until it has begun. */
+  /**
+   * The watch has received all events below this revision; 0 until a watch without a start revision has been created.
+   */
   next: number;
-  /** Numbers its streams: what comes on an older one is dropped. */
+  /** Number of the current stream. Messages from older streams are dropped. */
   #stream = 0;
   #heardAt = 0;
   #close = (): void => undefined;
@@ -202,7 +207,7 @@ class StoreWatch {
     this.#world.network.send('client', learner.name, deliver, true);
   }
 
-  /** Goes on at another learner after a silence. */
+  /** Reconnects the watch once it has received nothing for SILENCE_MS. */
   #listen(stream: number): void {
     const { schedule } = this.#world;
     schedule.after(SILENCE_MS / 2, () => {
@@ -222,13 +227,16 @@ class StoreWatch {
   }
 }
 
-/** A client learns at once that the port of a learner in another group is closed. */
+/**
+ * Picks a random learner that serves the store. The others are skipped, because a real client would find their port
+ * closed at once.
+ */
 function pickServer({ learners }: World, prng: Prng): SimLearner {
   const open = learners.filter(({ refusesStore }) => !refusesStore);
   return prng.pick(open.length > 0 ? open : learners);
 }
 
-/** Takes what the network brings, and gives it on in the order of its numbers. */
+/** Returns a function that accepts numbered items in any order and passes them to `take` in order. */
 function inOrder<T>(take: (item: T) => void): (number: number, item: T) => void {
   const early = new Map<number, T>();
   let next = 0;

@@ -1,4 +1,7 @@
-/** What the oracle needs to know of a store that no client can ask for. No other file of the simulator knows how a store is built. */
+/**
+ * Gives the oracle the internals of a store that clients cannot query. No other file of the simulator depends on a
+ * store's internal structure.
+ */
 import { createHash } from 'node:crypto';
 import { Answer } from '../../../shared/kv/answer.ts';
 import type { Outcome } from '../../../shared/kv/apply.ts';
@@ -23,14 +26,18 @@ Pace.prototype.isPauseAfter = function (this: Pace, bytes, rows): boolean {
 };
 
 /**
- * A store pauses after hundreds of keys, and a plan has six. While `condition` holds, all stores of this process pause wherever they
- * can, so that reads, saves, copies and crashes fall into the middle of commands. A process must run one plan at a time.
+ * A store normally pauses a command only after hundreds of keys, but a plan has six. While `condition` holds, all
+ * stores in this process pause at every opportunity, so that reads, saves, copies and crashes fall inside commands.
+ * This is global, so a process must run one plan at a time.
  */
 export function pauseOftenWhile(condition: () => boolean): void {
   isPausingOften = condition;
 }
 
-/** What every learner knows of a result. Only the learner that answers builds the response. */
+/**
+ * The part of a request's result that every learner computes. Only the learner that answers the client builds the full
+ * response.
+ */
 export interface Effect {
   readonly error: string;
   /** The revision of the store after the request; undefined for a refusal. */
@@ -43,7 +50,7 @@ export interface Effect {
 }
 
 export interface Applied {
-  /** The number of the client's call, which travels in place of the revision of users. */
+  /** The number of the client's call, which the simulator carries in the request's `authRevision` field. */
   readonly call: number;
   readonly request: Request;
   readonly effect: Effect;
@@ -81,7 +88,7 @@ export class InspectedStore {
     return new Set(Array.from(this.#state.live.leases.all(), ({ id }) => id));
   }
 
-  /** The answer has no header. */
+  /** Evaluates a range request. The response has no header. */
   range(request: RangeRequest): RangeResponse {
     const answer = new Answer();
     const fields = atOnce(answer.range(Reader.at(this.#state), request));

@@ -48,9 +48,9 @@ const PROGRESS_MS = 300;
 export interface Watching {
   readonly key: string;
   readonly end: string;
-  /** 0: with the next change. */
+  /** The start revision; 0 starts with the next change. */
   readonly from: number;
-  /** How often its client reads; 0: at once. */
+  /** Milliseconds between the client's reads from the stream; 0 reads at once. */
   readonly slowMs: number;
 }
 
@@ -60,18 +60,18 @@ export interface SimStorePorts {
   readonly clock: Clock;
   readonly setup: StoreSetup;
   readonly others: StoreNodePorts['others'];
-  /** Promises are to run before time goes on. */
+  /** Makes pending promise callbacks run before virtual time advances. */
   readonly stir: () => void;
-  /** Ends the run. */
+  /** Fails the run with this error. */
   readonly fail: (error: unknown) => void;
 }
 
 export class SimStore {
-  /** Call it when the store leaves the learner's group. */
+  /** Stops serving the store. Call when the store leaves the learner's group. */
   readonly stop: () => void;
   readonly #ports: SimStorePorts;
   readonly #handlers: Readonly<Record<string, unknown>>;
-  /** The numbers by which the oracle knows changes. */
+  /** The functions that close the open watches. */
   readonly #watches = new Set<() => void>();
   readonly #numbers = new WeakMap<object, number>();
   /** How much of the log each read has seen. */
@@ -85,7 +85,8 @@ export class SimStore {
         callback();
       });
     const memory = memoryOf(2 ** 26, silentLog, clock);
-    // Work takes no simulated time, so a slice ends after a few looks at the clock.
+    // Work takes no virtual time, so the scheduler gets a clock that advances at every reading. That ends a slice after
+    // a few steps.
     let looks = 0;
     let isStopped = false;
     const node = new StoreNode(STORE, id, {
@@ -111,7 +112,7 @@ export class SimStore {
       },
     );
     const [submit, accessOf] = [node.submit.bind(node), store.accessOf.bind(store)];
-    // Without users nobody looks at their revision, so it can say whose request this is.
+    // The simulated store has no users, so `authRevision` is unused and can carry the call's number to the oracle.
     node.submit = (request, call, answer) =>
       submit({ ...request, authRevision: BigInt(this.#numbers.get(call ?? {}) ?? 0) }, call, answer);
     store.accessOf = (call) => {
@@ -135,7 +136,10 @@ export class SimStore {
     };
   }
 
-  /** Rejects as the handler does. */
+  /**
+   * Sends a write request to its handler, and rejects with the handler's error. `number` identifies the call to the
+   * oracle.
+   */
   async change(number: number, { $case, value }: Request): Promise<Told> {
     if ($case === 'leaseKeepAlive') return { response: { $case, value: await this.#renew(number, value) } };
     const call = new MemoryCall();
@@ -163,7 +167,7 @@ export class SimStore {
     return this.#read('txn', request);
   }
 
-  /** Tells `tell` what happens. Call the returned function to end it. */
+  /** Opens a watch and passes each response to the callback. Returns a function that closes the watch. */
   watch({ key, end, from, slowMs }: Watching, tell: (heard: Heard) => void): () => void {
     const { clock, fail } = this.#ports;
     const stream = new MemoryStream<WatchResponse | Buffer, WatchRequest>({
@@ -179,7 +183,7 @@ export class SimStore {
     ];
     stream.onCancelled(() => {
       for (const stop of timers) stop();
-      // After a SynodError its client hears nothing more, and asks another learner.
+      // A SynodError is a normal end: the client notices the silence and reconnects. Any other error is a bug.
       if (stream.ending === 'failed' && !(stream.error instanceof SynodError)) fail(stream.error);
     });
     const close = (): void => {
@@ -196,7 +200,7 @@ export class SimStore {
     return Buffer.isBuffer(bytes) ? (KVService[method as 'range'].responseDeserialize(bytes) as T) : answer;
   }
 
-  /** A refusal is an answer, too. */
+  /** Performs a read. A Refusal is returned as the response instead of thrown, so that the oracle can check it. */
   async #read<T>(method: string, request: unknown): Promise<Read<T>> {
     const call = new MemoryCall({ timeoutMs: READ_MS });
     const response = await this.#ask<T>(method, request, call).catch((error: unknown) => {

@@ -14,8 +14,9 @@ export interface OldRequest {
 }
 
 /**
- * A deletion of more than one key leaves a mark in place of its events, and every third command begins with a short sweep. So the
- * conversion meets deletions and compactions that are half done.
+ * Encodes a request as a version 9 command. With `markAbove: 1`, a deletion of several keys stores a mark instead of
+ * its events, and every third command begins with a short sweep. The conversion therefore meets half-finished deletions
+ * and compactions.
  */
 export function encodeOldCommand(call: number, request: Request): Uint8Array {
   const sweep = { request: { $case: 'sweep', value: { events: 2 } } } as const;
@@ -32,7 +33,10 @@ export class OldCommands {
     this.#chosen = chosen;
   }
 
-  /** The old requests below a slot that no earlier call has returned, without those that the session table refuses. */
+  /**
+   * Yields the version 9 requests below slot `end` that have not been yielded yet, skipping those that the session
+   * table rejects.
+   */
   *takeBelow(end: number): Iterable<OldRequest> {
     for (let slot = this.#sessions.next; slot < end; slot++) {
       const entry = decodeEntry(this.#chosen(slot));

@@ -1,6 +1,6 @@
 /**
- * Judges a store by what its learners applied and what its clients were told. The log gives the order: each answer is compared with the model
- * at its place there, and the places with the times of the calls.
+ * The oracle for the store. It runs a model on the requests in log order, compares each response with the model's state
+ * at that slot, and checks that the order of slots agrees with the real-time order of the calls.
  */
 import { Refusal } from '../../../shared/kv/errors.ts';
 import { RangeRequest } from '../../../shared/wire/gen-store/etcd/rpc.ts';
@@ -20,19 +20,25 @@ export interface Call {
   readonly at: number;
   /** The greatest slot that was known to any client when the call began. */
   readonly known: number;
-  /** The greatest revision that its learner had shown by then. */
+  /** The greatest revision that the called learner had returned to any client when the call began. */
   readonly shown: number;
 }
 
-/** What a read gave, and how much of the log it had seen. */
+/** A read's response, and `next`, the number of slots that its learner had applied. */
 export interface Read<Response = RangeResponse> {
   readonly next: number;
-  /** The revisions that its learner had published. In the middle of a command, they are ahead of `next`. */
+  /**
+   * The current and compacted revisions that the learner had published. In the middle of a command, they are ahead of
+   * `next`.
+   */
   readonly readable: Readable;
   readonly response: Response | Refusal;
 }
 
-/** What the answer to a change said. That to a renewal names an earlier revision. */
+/**
+ * The response to a write request. `revision` is left out for a lease renewal, whose response carries an earlier
+ * revision.
+ */
 export type Told = Pick<Result, 'response'> & Partial<Pick<Result, 'revision'>>;
 
 interface Logged {
@@ -44,39 +50,42 @@ export interface StoreOracleOptions {
   readonly now: () => number;
   readonly count: (what: string) => void;
   readonly violation: (text: string) => void;
-  /** Clocks run up to so many times as fast or as slow. */
+  /** Maximum factor by which a node's clock runs fast or slow. */
   readonly drift: number;
   readonly oldCommands: OldCommands;
 }
 
 const ZERO = Uint8Array.of(0);
-/** The rows of learners are compared after every so many slots. */
+/** The learners' rows are compared once every this many slots. */
 const COMPARED_SLOTS = 8;
-/** Numbers of calls begin here: learners use small ones in their own requests. */
+/** The number of the first call. Learners put small numbers in the same field of their own requests. */
 const FIRST_CALL = 1_000;
-/** A clock that jumps costs a lease so much at most, or a quarter of its time. Milliseconds. */
+/** A clock jump may shorten a lease by at most this many milliseconds, or by a quarter of its TTL if that is more. */
 const JUMP_MS = 1_000;
-/** What a lease may live beyond its time, in all. Milliseconds. */
+/** Total milliseconds of slack by which a lease may outlive its TTL. */
 const LATE_MS = 8_000;
 
 export class StoreOracle {
   readonly model = new StoreModel();
   readonly #options: StoreOracleOptions;
   readonly #calls: Call[] = [];
-  /** By call: where its request took effect, and how. */
+  /** By call number: the slot in which the request took effect, and the model's result. */
   readonly #logged = new Map<number, Logged>();
-  /** Calls that were refused, and never had an effect. */
+  /** Numbers of the calls that were refused as having no effect. They must never appear in the log. */
   readonly #never = new Set<number>();
   readonly #outcomes = new Map<number, string>();
-  /** By the number of slots that are applied: the fingerprint of all rows. */
+  /** The hash of all the store's rows, by the number of applied slots. */
   readonly #rows = new Map<number, string>();
-  /** What could be read after each request, and after each end of a lease. */
+  /** The current and compacted revisions after each request and after each lease expiry. */
   readonly #readable: (Readable & { readonly slot: number })[] = [];
   /** The slot of the last command that the model has run. */
   #lastSlot = -1;
-  /** What clients saw in the middle of a command can be judged only when some learner has finished that command. */
+  /**
+   * Deferred checks. A response sent in the middle of a command can be checked only after some learner has finished
+   * that command.
+   */
   readonly #deferred: { readonly isDue: () => boolean; readonly judge: () => void }[] = [];
-  /** When somebody last asked for more time for a lease, and got it. */
+  /** By lease id: the start time of the latest call that granted or renewed the lease. */
   readonly #renewed = new Map<bigint, number>();
   readonly #jumps: number[] = [];
   readonly #shown = new Map<string, number>();
@@ -90,7 +99,10 @@ export class StoreOracle {
 
   // ── learners ───────────────────────────────────────────────────────────────────────────────────────────────────────────
 
-  /** A learner applied a command. */
+  /**
+   * Checks a command that a learner has applied: against the model if this learner is the first, and otherwise against
+   * the first learner.
+   */
   applied(learner: string, slot: number, requests: readonly Applied[], store: InspectedStore): void {
     const outcome = shown(requests.map(({ effect }) => effect));
     const known = this.#outcomes.get(slot);
@@ -102,7 +114,7 @@ export class StoreOracle {
     if (slot % COMPARED_SLOTS === 0) this.#compare(learner, slot + 1, store);
   }
 
-  /** All rows of a learner, which has applied the slots below `next`. */
+  /** Checks that all learners have identical rows after applying the slots below `next`. */
   #compare(learner: string, next: number, store: InspectedStore): void {
     const digest = store.hashRows();
     const known = this.#rows.get(next);
@@ -110,11 +122,11 @@ export class StoreOracle {
     else if (known !== digest) this.#violation(`R11: ${learner} has other rows of the store after ${next} slots`);
   }
 
-  /** At the end: everything that can be read is there, and nothing else. */
+  /** Checks at the end of a run that a learner's revision, keys and events equal the model's. */
   finish(learner: string, next: number, store: InspectedStore): void {
     this.#compare(learner, next, store);
     const { model } = this;
-    // Another one is ahead by the last command.
+    // The model already includes a command that this learner has not applied, so the two cannot be compared.
     if (next <= this.#lastSlot) return;
     this.#runOld(next);
     const all = RangeRequest.fromPartial({ key: ZERO, rangeEnd: ZERO });
@@ -125,7 +137,7 @@ export class StoreOracle {
       this.#violation(`${learner} has other keys or events of the store in the end than there should be`);
   }
 
-  /** Whether some answer waits to be judged. */
+  /** Whether any response is still waiting for a deferred check. */
   get hasDeferred(): boolean {
     return this.#deferred.length > 0;
   }
@@ -195,7 +207,10 @@ export class StoreOracle {
     if (request.$case === 'leaseRevoke' && result.error === '') this.#options.count('lease revoked');
   }
 
-  /** Leases that the command ended, each with its keys at a revision of its own. */
+  /**
+   * Expires in the model the leases that the learner expired in this command. Each lease's keys are deleted in a
+   * revision of their own.
+   */
   #end(learner: string, slot: number, store: InspectedStore): void {
     const { model } = this;
     const { revision } = store;
@@ -220,7 +235,7 @@ export class StoreOracle {
       );
   }
 
-  /** No lease ends early, whoever measured its time. */
+  /** Checks that a lease did not expire before its TTL, allowing for clock drift and clock jumps. */
   #mayEnd(lease: bigint): void {
     const { now, drift, count } = this.#options;
     count('lease over');
@@ -235,12 +250,12 @@ export class StoreOracle {
       );
   }
 
-  /** The clock of a learner jumped. */
+  /** Records that a learner's clock has jumped. */
   jumped(): void {
     this.#jumps.push(this.#options.now());
   }
 
-  /** A lease that should have ended long ago. */
+  /** The id of a lease that should have expired long ago, if there is one. */
   get overdue(): bigint | undefined {
     const { now, drift } = this.#options;
     for (const [lease, ttl] of this.model.leases) {
@@ -252,7 +267,7 @@ export class StoreOracle {
 
   // ── clients ────────────────────────────────────────────────────────────────────────────────────────────────────────────
 
-  /** A client calls a learner. */
+  /** Records the start of a client's call to a learner. */
   begin(learner: string): Call {
     const call = {
       number: FIRST_CALL + this.#calls.length,
@@ -264,10 +279,10 @@ export class StoreOracle {
     return call;
   }
 
-  /** It was told the result of its request. */
+  /** Checks the response that a client received to a write request. */
   changed(learner: string, { number, known }: Call, result: Told | Refusal): void {
     const logged = this.#logged.get(number);
-    // Some requests are refused by their form.
+    // A malformed request is refused before it reaches the log.
     if (logged === undefined && result instanceof Refusal && result.code === 'INVALID_ARGUMENT')
       return void this.#never.add(number);
     if (logged === undefined)
@@ -288,7 +303,7 @@ export class StoreOracle {
     this.#options.count('store: answer');
   }
 
-  /** It was told that its request had no effect and never will. */
+  /** R15: records that a call was refused with outcome 'none', so its request must never take effect. */
   refused({ number }: Call): void {
     this.#never.add(number);
     if (this.#logged.has(number))
@@ -333,7 +348,7 @@ export class StoreOracle {
 
   // ── watches ────────────────────────────────────────────────────────────────────────────────────────────────────────────
 
-  /** A watch was told something. */
+  /** Checks a response that a watch received. */
   watched(learner: string, watch: Watch, heard: Heard): void {
     const { model } = this;
     const judge = (): void => {
@@ -360,7 +375,7 @@ function refusalOr(range: () => RangeResponse): RangeResponse | Refusal {
   }
 }
 
-/** Handlers put their own headers above what the state machine says. */
+/** Removes the response header before a comparison, because handlers add their own to the state machine's result. */
 function headless(result: Result): Result {
   const { response } = result;
   return {
@@ -369,7 +384,7 @@ function headless(result: Result): Result {
   };
 }
 
-/** Equal messages give the same text, whatever the order of their fields. */
+/** Formats a message as JSON with sorted fields, so that equal messages give equal text. */
 function shown(value: unknown): string {
   if (value instanceof Refusal) return value.text;
   return JSON.stringify(plain(value), (_, each: unknown) =>

@@ -1,11 +1,11 @@
-/** What clients do with the store in a plan: few keys, so that they meet. */
+/** Draws the store operations of a plan. They use only a few keys, so that they conflict. */
 import { drawCall, KEYS } from '../../linear/store/calls.ts';
 import type { StoreCall } from '../../linear/store/calls.ts';
 import type { Prng } from '../../support/prng.ts';
 import type { Part, Setup } from '../plan.ts';
 
 export interface StoreSetup {
-  /** What learners compact by themselves. Undefined: nothing. */
+  /** Automatic compaction, by age and by number of revisions; undefined turns that limit off. */
   readonly keepMs: number | undefined;
   readonly keepRevisions: number | undefined;
   /** The store begins with commands of version 9, and some more of them come after its conversion. */
@@ -13,16 +13,19 @@ export interface StoreSetup {
 }
 
 export type StoreDoing =
-  /** `isOld`: the learner proposes it in a command of version 9, and nobody waits for an answer. */
+  /** A client's call. With `isOld`, the learner proposes it as a version 9 command, and no answer is expected. */
   | { readonly kind: 'store'; readonly learner: number; readonly call: StoreCall; readonly isOld?: true }
   | {
       readonly kind: 'store-watch';
       readonly learner: number;
       readonly key: string;
       readonly end: string;
-      /** Where it begins, as in calls; below 0 for a revision that is yet to come. Undefined: with the next change. */
+      /**
+       * How many revisions before the latest known one the watch starts. Negative means a future revision; undefined
+       * means the next change.
+       */
       readonly back: number | undefined;
-      /** How long its caller takes for what it hears. Milliseconds. */
+      /** Milliseconds between the client's reads from the watch stream. */
       readonly slowMs: number;
     };
 
@@ -46,7 +49,7 @@ export function drawStore(prng: Prng, setup: Setup, parts: Part[]): void {
   if (setup.store?.isUpgraded === true) drawUpgrade(prng, setup, parts);
 }
 
-/** A deletion of several keys pauses between them, and nobody may see half of it. */
+/** Adds reads during each range deletion. The deletion pauses between keys, and no read may see it half done. */
 function readDuringDeletions(prng: Prng, { delayMs, syncMs }: Setup, parts: Part[]): void {
   const call = { do: 'get', key: 'a', end: '\0', serializable: true } as const;
   for (const part of [...parts]) {
@@ -56,7 +59,10 @@ function readDuringDeletions(prng: Prng, { delayMs, syncMs }: Setup, parts: Part
   }
 }
 
-/** Until some moment, all changes are old commands and nobody reads. Then the first call converts the store, and old commands still come. */
+/**
+ * Adds an upgrade at a random time. Before it, all writes are version 9 commands and there are no reads. The first call
+ * after it converts the store, and a few version 9 commands still arrive later.
+ */
 function drawUpgrade(prng: Prng, setup: Setup, parts: Part[]): void {
   const upgradeAt = setup.faultsMs * (0.3 + 0.4 * prng.next());
   for (const [number, part] of parts.entries()) {
@@ -74,7 +80,7 @@ function drawUpgrade(prng: Prng, setup: Setup, parts: Part[]): void {
     add(upgradeAt + prng.next() ** 2 * (setup.faultsMs - upgradeAt), { do: 'put', key: prng.pick(KEYS) }, true);
 }
 
-/** Several at one learner read together what is behind. */
+/** Adds up to three watches at one learner at nearly the same time, so that they catch up on history together. */
 function drawWatches(prng: Prng, at: number, learner: number, parts: Part[]): void {
   for (let i = 1 + prng.below(3); i > 0; i--)
     parts.push({
@@ -88,7 +94,10 @@ function drawWatches(prng: Prng, at: number, learner: number, parts: Part[]): vo
     });
 }
 
-/** A learner that starts again must not show less than it did before its end. */
+/**
+ * Adds reads just before each learner crash and just after the restart, to check that the learner's revision does not
+ * go back.
+ */
 function askAfterStarts(prng: Prng, parts: Part[]): void {
   const call = { do: 'get', key: 'a', end: '\0', serializable: true } as const;
   for (const part of [...parts]) {
@@ -99,7 +108,10 @@ function askAfterStarts(prng: Prng, parts: Part[]): void {
   }
 }
 
-/** A lease that somebody renews for a while, through whatever learner; some are revoked. */
+/**
+ * Adds a lease that is granted, given keys, and renewed for a while through random learners. Some leases are then
+ * revoked.
+ */
 function drawLease(prng: Prng, setup: Setup, lease: number, parts: Part[]): void {
   const ttl = 1 + prng.below(3);
   let at = prng.next() * setup.faultsMs * 0.5;

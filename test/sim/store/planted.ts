@@ -1,4 +1,7 @@
-/** Planted faults of the store. Most are mistakes that a release of etcd had; the number is that of the issue there. */
+/**
+ * Injected bugs in the store. Many reproduce a bug from a release of etcd; the number in the name is etcd's issue
+ * number.
+ */
 import type { PlantedFault } from '../planted.ts';
 
 export const PLANTED_IN_STORE: readonly PlantedFault[] = [
