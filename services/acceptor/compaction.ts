@@ -32,11 +32,11 @@ type Compacted = Pick<Journal, 'wantsTrim' | 'pinnedBelow' | 'newest' | 'entryBy
 
 /** Returns a `rewrite` event for each log whose votes should be moved now; none unless the journal asks for a trim. */
 export function rewritesFor(state: AcceptorState, journal: Compacted, space: JournalSpace): AcceptorEvent[] {
-  const moves = journal.wantsTrim ? movesOf(state, journal, space) : [];
+  const moves = journal.wantsTrim ? selectMoves(state, journal, space) : [];
   return moves.map(({ log, below }) => ({ kind: 'rewrite', log: log.name, below, reserve: RELIEF_BYTES }));
 }
 
-function movesOf(state: AcceptorState, journal: Compacted, space: JournalSpace): Move[] {
+function selectMoves(state: AcceptorState, journal: Compacted, space: JournalSpace): Move[] {
   const logs = [...state.logs.values()];
   const below = journal.pinnedBelow;
   const written = { bytes: state.totals.written, records: journal.newest + 1 };

@@ -171,13 +171,13 @@ export class Core {
     const isWaiting = this.membership.refusal !== undefined;
     const beat = beatOf(this.#ports.clock.now(), TICK_MS);
     if (isWaiting || beat !== this.#beat) this.membership.tick();
-    if (beat !== this.#beat) this.#keepHouse();
+    if (beat !== this.#beat) this.#maintain();
     this.#beat = beat;
     this.node.post({ kind: 'tick' });
     return isWaiting || !isQuiet;
   }
 
-  #keepHouse(): void {
+  #maintain(): void {
     this.calls.sweep();
     this.#warnings.check();
     if (this.node.queuedBytes <= this.#options.limits.queueBytes) this.#slowDisk.end();
@@ -208,7 +208,7 @@ export class Core {
    */
   async close(): Promise<void> {
     const dead = this.#life === 'dead';
-    this.silenceForEver();
+    this.stopSending();
     this.calls.close();
     await Promise.all([this.membership.close(), dead ? undefined : this.journal.close()]);
   }
@@ -220,7 +220,7 @@ export class Core {
   }
 
   /** Stops all sending, also of messages whose records become durable later. */
-  silenceForEver(): void {
+  stopSending(): void {
     this.#life = 'dead';
     this.#ticker.stop();
     this.node.stop();
@@ -263,7 +263,7 @@ export class Core {
 
   #die(reason: string, error: unknown): void {
     if (this.#life === 'dead') return;
-    this.silenceForEver();
+    this.stopSending();
     this.#ports.onFatal(reason, error);
   }
 
@@ -300,13 +300,13 @@ export class Core {
         position: () => this.journal.synced,
         save: saveRoster,
         onRefused: (refusal, finding) => {
-          this.silenceForEver();
+          this.stopSending();
           onRefused(refusal, finding);
         },
         // Unlike `#die`, this reports the error even if the core is already dead. A process whose empty disk was
         // refused keeps running as a standby, and must still end on a failed write.
         onFatal: (error) => {
-          this.silenceForEver();
+          this.stopSending();
           this.#ports.onFatal('the roster could not be stored (R4)', error);
         },
       },

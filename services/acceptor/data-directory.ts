@@ -5,7 +5,7 @@ import { messageOf, SynodError } from '../../shared/base/errors.ts';
 import {
   hasChanged,
   isObsolete,
-  isSpoiledReserve,
+  isDamagedUnusedJournal,
   journalsOn,
   lostConfigurationsError,
   markBegun,
@@ -99,7 +99,7 @@ export async function openDataDirectory(
         });
       return open().catch(async (error: unknown) => {
         if (number === 1 || !(error instanceof SynodError) || error.code !== 'DATA_LOSS') throw error;
-        if (!create || !(await isSpoiledReserve(disk, saved, number)))
+        if (!create || !(await isDamagedUnusedJournal(disk, saved, number)))
           throw new SynodError(error.code, withFileNames(error.message, number), error.outcome, error.cause);
         // The damaged journal was prepared for a change that never happened, so it holds no votes and can be recreated.
         ports.onDamagedReserve?.(number);

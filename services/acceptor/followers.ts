@@ -52,7 +52,7 @@ interface Follower {
 }
 
 export type FollowerStatus = Pick<Follower, 'learner' | 'disk' | 'zone' | 'group'> &
-  Pick<Link, 'peer' | 'queuedBytes' | 'heardAt'>;
+  Pick<Link, 'peer' | 'queuedBytes' | 'lastFrameAt'>;
 
 /**
  * Prefixes for a follower's token. They tell a reply to the learner's own request (`ASKED`) from a reply to a head
@@ -93,14 +93,14 @@ export class Followers {
 
   *status(): Generator<FollowerStatus> {
     for (const { learner, disk, zone, group, link } of this.#byToken.values()) {
-      const { peer, queuedBytes, heardAt } = link;
-      yield { learner, disk, zone, group, peer, queuedBytes, heardAt };
+      const { peer, queuedBytes, lastFrameAt } = link;
+      yield { learner, disk, zone, group, peer, queuedBytes, lastFrameAt };
     }
   }
 
   /** Returns the ids of the connected learners that have sent something recently. */
   working(): number[] {
-    return [...this.#byToken.values()].flatMap(({ learner, link }) => (link.isHeard ? learner : []));
+    return [...this.#byToken.values()].flatMap(({ learner, link }) => (link.isAlive ? learner : []));
   }
 
   // ── to learners ──────────────────────────────────────────────────────────────────────────────────────────────────────
@@ -241,7 +241,7 @@ export class Followers {
     const { id: learner, incarnation } = header;
     const core = this.#ports.core();
     const refuse = (why: string): SynodError => new SynodError('FAILED_PRECONDITION', why);
-    const running = [...this.#byToken.values()].find((each) => each.learner === learner && each.link.isHeard);
+    const running = [...this.#byToken.values()].find((each) => each.learner === learner && each.link.isAlive);
     // Refuse before the rollback check: the learner's record describes a different acceptor, and proves nothing about
     // this disk.
     if (acceptor !== core.id)

@@ -16,7 +16,7 @@ export interface Limits {
 }
 
 /** Reserves the acceptor's shares of the memory budget, so call it only once for each `Memory`. */
-export function limitsOf({ state, members }: Memory, timing: Timing): Limits {
+export function divideMemory({ state, members }: Memory, timing: Timing): Limits {
   const quarter = state.max / 4;
   return {
     queueBytes: state.share('journal queue', Math.min(64 * MIB, 2 * quarter)).max,

@@ -45,7 +45,7 @@ export class Loads {
   readonly #ports: Pick<InboxPorts, 'now' | 'onFatal'>;
   readonly #onLoaded: (id: number, votes: VoteRange[] | undefined) => void;
   /** The loads that wait for the budget, oldest first. */
-  readonly #waiting = new Map<Asked, { readonly until: number; readonly giveUp: () => void }>();
+  readonly #waiting = new Map<Asked, { readonly until: number; readonly cancel: () => void }>();
   readonly #granted = new Map<number, { readonly load: Asked; readonly permit: Permit }>();
   readonly #unread: Load[] = [];
   /** Memory permits of answers that cannot be sent until the journal is synced up to `position`. */
@@ -68,13 +68,13 @@ export class Loads {
 
   push(load: Asked): void {
     this.waitingBytes += load.waitingBytes;
-    const giveUp = this.#limits.budget.take(load.sender, load.bytes, (permit) => {
+    const cancel = this.#limits.budget.take(load.sender, load.bytes, (permit) => {
       this.#waiting.delete(load);
       this.#granted.set(load.id, { load, permit });
       this.#unread.push(load);
     });
     if (!this.#granted.has(load.id))
-      this.#waiting.set(load, { until: this.#ports.now() + this.#limits.waitMs, giveUp });
+      this.#waiting.set(load, { until: this.#ports.now() + this.#limits.waitMs, cancel });
   }
 
   /**
@@ -97,13 +97,13 @@ export class Loads {
    * Releases the permits of sent answers, abandons expired loads, and starts the next read. Call it at the end of each
    * tick.
    */
-  goOn(): void {
+  endTick(): void {
     while ((this.#unsent.peek()?.position ?? Infinity) <= this.#journal.synced) this.#unsent.shift()?.permit.release();
-    for (const [load, { until, giveUp }] of this.#waiting) {
+    for (const [load, { until, cancel }] of this.#waiting) {
       if (this.#ports.now() < until) break;
       this.#waiting.delete(load);
       this.waitingBytes -= load.waitingBytes;
-      giveUp();
+      cancel();
       this.#onLoaded(load.id, undefined);
     }
     if (this.#unread.length > 0 && this.#reads < READS_MAX) this.#read(this.#unread.splice(0));
@@ -111,7 +111,7 @@ export class Loads {
 
   /** Returns all permits, because the journal of the next configuration uses the same budget. */
   stop(): void {
-    for (const { giveUp } of this.#waiting.values()) giveUp();
+    for (const { cancel } of this.#waiting.values()) cancel();
     for (const { permit } of [...this.#granted.values(), ...this.#unsent.toArray()]) permit.release();
   }
 
@@ -166,14 +166,14 @@ export async function readLoads(
   const all = loads.map((load) => new Reading(load));
   const byLog = new Map<string | undefined, Reading[]>();
   for (const each of all) if (byLog.get(each.load.log)?.push(each) === undefined) byLog.set(each.load.log, [each]);
-  const wanted = joined(
+  const wanted = mergeRanges(
     loads.flatMap(({ pieces }) => pieces),
     (last) => last,
   );
   let at = 0;
   // R14: merge ranges that the journal would fetch with the same disk read. One record can hold votes of thousands of
   // logs, and must not be read again for each.
-  for (const { first, last } of joined(wanted, (position) => journal.fetchedWith(position)))
+  for (const { first, last } of mergeRanges(wanted, (position) => journal.fetchedWith(position)))
     await journal.read(first, last, (position, entry) => {
       while (position > (wanted[at]?.last ?? Infinity)) at++;
       if (position < (wanted[at]?.first ?? Infinity)) return true;
@@ -264,7 +264,7 @@ export class ClosedLoads {
  * Sorts the pieces by position and merges them into disjoint ranges. A range absorbs each piece that begins no later
  * than `reach(range.last) + 1`.
  */
-function joined(pieces: Load['pieces'], reach: (last: number) => number): { first: number; last: number }[] {
+function mergeRanges(pieces: Load['pieces'], reach: (last: number) => number): { first: number; last: number }[] {
   const ranges: { first: number; last: number }[] = [];
   for (const { first, last } of [...pieces].sort((a, b) => a.first - b.first)) {
     const before = ranges.at(-1);

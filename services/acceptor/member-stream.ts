@@ -60,7 +60,7 @@ export interface Protocol<Frame, Message> extends Pick<
 
 export class MemberStream<Frame extends Pulsed, Message> implements Listener<Buffer> {
   /** When the last frame arrived. */
-  heardAt = -Infinity;
+  lastFrameAt = -Infinity;
   readonly #stream: Stream<Buffer>;
   readonly #ports: StreamPorts;
   readonly #protocol: Protocol<Frame, Message>;
@@ -103,9 +103,9 @@ export class MemberStream<Frame extends Pulsed, Message> implements Listener<Buf
     // The hello is still being retried (see `#onHello`), and the sender did not wait for the welcome. Further frames
     // are not buffered, so refuse the stream now.
     if (state.kind === 'early') return this.fail(state.refusal);
-    this.heardAt = this.#ports.clock.now();
+    this.lastFrameAt = this.#ports.clock.now();
     const frame = this.#protocol.decode(bytes);
-    if (state.kind === 'new') this.#onHello(frame, this.heardAt);
+    if (state.kind === 'new') this.#onHello(frame, this.lastFrameAt);
     else this.#onFrame(frame);
   }
 
@@ -157,8 +157,8 @@ export class MemberStream<Frame extends Pulsed, Message> implements Listener<Buf
    * Whether a frame arrived within the last three ticks. A running member sends one every tick, whereas a vanished host
    * leaves its connection open but silent.
    */
-  get isHeard(): boolean {
-    return this.#ports.clock.now() - this.heardAt < 3 * this.#ports.timing.tickMs;
+  get isAlive(): boolean {
+    return this.#ports.clock.now() - this.lastFrameAt < 3 * this.#ports.timing.tickMs;
   }
 
   fail(error: unknown): void {

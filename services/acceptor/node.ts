@@ -62,7 +62,7 @@ export class AcceptorNode {
       { step: (event, moment) => this.#step(event, moment) },
       ports,
       (effect) => this.#perform(effect),
-      () => this.#loads.goOn(),
+      () => this.#loads.endTick(),
     );
     journal.onSynced = (synced) => this.#onSynced(synced);
   }

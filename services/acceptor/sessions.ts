@@ -27,7 +27,7 @@ interface Session {
   readonly link: Link;
 }
 
-interface SessionStatus extends Pick<Link, 'peer' | 'queuedBytes' | 'heardAt'> {
+interface SessionStatus extends Pick<Link, 'peer' | 'queuedBytes' | 'lastFrameAt'> {
   readonly proposer: number;
   readonly zone: string;
 }
@@ -53,12 +53,18 @@ export class Sessions {
 
   *status(): Generator<SessionStatus> {
     for (const { owner, zone, link } of this.#byToken.values())
-      yield { proposer: owner.proposer, zone, peer: link.peer, queuedBytes: link.queuedBytes, heardAt: link.heardAt };
+      yield {
+        proposer: owner.proposer,
+        zone,
+        peer: link.peer,
+        queuedBytes: link.queuedBytes,
+        lastFrameAt: link.lastFrameAt,
+      };
   }
 
   /** Returns the ids of the connected proposers that have sent something recently. */
   working(): number[] {
-    return [...this.#byToken.values()].flatMap(({ owner, link }) => (link.isHeard ? owner.proposer : []));
+    return [...this.#byToken.values()].flatMap(({ owner, link }) => (link.isAlive ? owner.proposer : []));
   }
 
   open(stream: Stream<Buffer>): Listener<Buffer> {
@@ -119,7 +125,7 @@ export class Sessions {
    * other for ever.
    */
   #displace(before: Session, { owner }: Session): void {
-    const isRunning = this.#ports.clock.now() - before.link.heardAt < 2 * this.#ports.timing.tickMs;
+    const isRunning = this.#ports.clock.now() - before.link.lastFrameAt < 2 * this.#ports.timing.tickMs;
     if (isRunning && !this.#isAtAddress(owner))
       throw new SynodError(
         'FAILED_PRECONDITION',

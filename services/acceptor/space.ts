@@ -112,7 +112,7 @@ export class SpaceWarnings {
   readonly #logs: Shortage;
   readonly #quota: Shortage;
   /** The last log that was refused because of `logs.max`, and the last one refused because of its quota. */
-  #unborn: string | undefined;
+  #refusedNewLog: string | undefined;
   #overQuota: string | undefined;
 
   constructor(space: JournalSpace, state: AcceptorState, log: Log, clock: Clock) {
@@ -126,7 +126,7 @@ export class SpaceWarnings {
   onRejected({ reason, log }: Note & { kind: 'rejected' }): void {
     const { journal, limits } = this.#space;
     if (reason === 'logs') {
-      this.#unborn = log;
+      this.#refusedNewLog = log;
       this.#logs.begin({ log, logs: this.#state.logCount, max: limits.logsMax, setting: 'logs.max' });
     } else if (reason === 'space' && !journal.hasRoom) this.#onFull();
     else if (reason === 'space') {
@@ -140,7 +140,7 @@ export class SpaceWarnings {
     const [space, state] = [this.#space, this.#state];
     if (space.journal.hasRoom) this.#journal.end();
     else this.#onFull();
-    if (this.#unborn !== undefined && space.whyNoLog(this.#unborn, state) !== 'logs') this.#logs.end();
+    if (this.#refusedNewLog !== undefined && space.whyNoLog(this.#refusedNewLog, state) !== 'logs') this.#logs.end();
     const refused = this.#overQuota === undefined ? undefined : state.logs.get(this.#overQuota);
     if (refused === undefined || !space.isOverQuota(refused, state)) this.#quota.end();
   }

@@ -53,7 +53,7 @@ export class AcceptorTrace {
     if (event.kind === 'proposer') {
       const { from, owner, message } = event;
       const peer = proposer(owner.proposer);
-      this.#heard(from, owner.proposer);
+      this.#rememberAsker(from, owner.proposer);
       if (message.kind === 'accept') this.#asked = { peer, value: firstValue(this.tracer, message.batch) };
       this.#cause = recordMessage(this.tracer, 'received', peer, message);
     } else if (event.kind === 'learner')
@@ -106,7 +106,7 @@ export class AcceptorTrace {
     }
   }
 
-  #heard(token: string, id: number): void {
+  #rememberAsker(token: string, id: number): void {
     this.#askers.delete(token);
     this.#askers.set(token, id);
     if (this.#askers.size <= ASKERS_MAX) return;

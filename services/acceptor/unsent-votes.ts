@@ -70,7 +70,7 @@ export class UnsentVotes {
   take(wantsValues: boolean): Votes[] {
     const isSmall = (this.#votes.at(-1)?.batch?.bytes.length ?? 0) <= SMALL_BYTES;
     const isFewOfStore = this.#bytes <= FEW_BYTES && this.#votes.some(({ log }) => isStoreLog(log));
-    const votes = joined(this.#votes, wantsValues || (this.#isAwaited && isSmall) || isFewOfStore);
+    const votes = mergeVotes(this.#votes, wantsValues || (this.#isAwaited && isSmall) || isFewOfStore);
     this.#votes = [];
     this.#bytes = 0;
     this.#isAwaited = false;
@@ -79,7 +79,7 @@ export class UnsentVotes {
 }
 
 /** Merges votes for consecutive slots into ranges, which a learner counts and applies as a unit. */
-function joined(all: readonly Votes[], withValues: boolean): Votes[] {
+function mergeVotes(all: readonly Votes[], withValues: boolean): Votes[] {
   const out: Votes[] = [];
   let batches: Batch[] = [];
   let count = 0;

@@ -20,7 +20,7 @@ import type { Placement } from '../../shared/membership/groups.ts';
 import { newId } from '../../shared/process/clock.ts';
 import { COPY_LAYOUT } from '../../shared/replica/copies.ts';
 import { GroupedSource, Uncovered } from './groups.ts';
-import { framesOf } from './learner.ts';
+import { copyFrames } from './learner.ts';
 import type { Learner, Listing, Source } from './learner.ts';
 import { claim, FILE_WEIGHT, resume } from './resume.ts';
 import type { Position } from './resume.ts';
@@ -148,7 +148,7 @@ export class Follower {
       while (!signal.aborted) {
         const began = clock.now();
         // After a failed round, try the next learner without a pause, unless all of them have just failed.
-        if (!(await this.round()) && this.#tried <= (this.#learner?.among ?? 0)) continue;
+        if (!(await this.round()) && this.#tried <= (this.#learner?.learnerCount ?? 0)) continue;
         const pauseMs = Math.max(this.#settings.intervalMs, Math.min(IDLE_MS, this.#listingMs / LISTING_PART));
         await sleep(clock, Math.max(0, began + pauseMs - clock.now()), signal);
       }
@@ -169,13 +169,13 @@ export class Follower {
    */
   async round(): Promise<boolean> {
     try {
-      const { connected, among } = await this.#connect();
-      if (this.#cluster === '') await this.#takeTarget(await connected.cluster());
+      const { connected, learnerCount } = await this.#connect();
+      if (this.#cluster === '') await this.#claimTarget(await connected.cluster());
       await this.#checkSnapshot();
       // Reject a learner that may be behind only until all have been tried. A log that is stuck on every learner must
       // not block the backup of the others.
       const { number } = this.#position;
-      await this.#follow(connected, this.#tried < among && among > 1);
+      await this.#follow(connected, this.#tried < learnerCount && learnerCount > 1);
       // Start a snapshot only right after writing a segment, because it is named after that segment's number.
       if (this.#position.number > number && this.#isSnapshotDue()) this.#beginSnapshot(connected.fork());
       this.#tried = 0;
@@ -187,7 +187,7 @@ export class Follower {
         throw error;
       if (error instanceof Uncovered) this.#uncovered = error.message;
       // Report the failure only once every learner has failed. One restarting learner is not a failure of the backup.
-      this.#fail('segment', this.#uncovered ?? error.message, ++this.#tried > (this.#learner?.among ?? 0));
+      this.#fail('segment', this.#uncovered ?? error.message, ++this.#tried > (this.#learner?.learnerCount ?? 0));
       if (isFull(error) && this.#cluster !== '') this.#queuePrune();
       this.#mustMove = true;
       return false;
@@ -224,10 +224,10 @@ export class Follower {
     const [open, ...others] = [...all.slice(at), ...all.slice(0, at)];
     if (open === undefined || this.#stop.signal.aborted) throw new SynodError('UNAVAILABLE', 'no learner is known');
     this.#mustMove = false;
-    return (this.#learner = { connected: new GroupedSource(open, others), among: all.length });
+    return (this.#learner = { connected: new GroupedSource(open, others), learnerCount: all.length });
   }
 
-  async #takeTarget(cluster: string): Promise<void> {
+  async #claimTarget(cluster: string): Promise<void> {
     const { target, log } = this.#ports;
     const catalog = await claim(target, { cluster, writer: this.#writer }, () => this.#prune());
     const position = await resume(catalog, (what) => {
@@ -262,7 +262,7 @@ export class Follower {
    * Lists the learner's logs, and writes a segment or a gap if one is due. With `isChoosy`, rejects instead if another
    * learner may be further ahead.
    */
-  async #follow(learner: Source, isChoosy: boolean): Promise<void> {
+  async #follow(learner: Source, rejectsLagging: boolean): Promise<void> {
     const { clock, unixMs, log } = this.#ports;
     const position = this.#position;
     // Read this before listing. Only a listing made after the snapshot can complete it, because only that shows which
@@ -284,7 +284,8 @@ export class Follower {
     const dropped =
       ends && logs.find((each) => each.first > endOf(each.log) && each.log.startsWith(MACHINE_LOG_PREFIX));
     const doubt = listing.doubt ?? behind ?? (dropped && `it has dropped entries of log "${dropped.log}"`);
-    if (doubt !== undefined && isChoosy) throw new SynodError('UNAVAILABLE', `another learner may have more: ${doubt}`);
+    if (doubt !== undefined && rejectsLagging)
+      throw new SynodError('UNAVAILABLE', `another learner may have more: ${doubt}`);
     if (ends === undefined || dropped !== undefined) {
       if (dropped !== undefined) {
         log.warn({ log: dropped.log }, 'the backup has a gap: the learners no longer have the entries that it lacks');
@@ -292,15 +293,15 @@ export class Follower {
       }
       return this.#writeGap(time, applied);
     }
-    const news = logs.filter((each) => each.applied > endOf(each.log));
+    const grown = logs.filter((each) => each.applied > endOf(each.log));
     const isCovered = ([name, end]: [string, number]): boolean =>
       !ends.has(name) || Math.max(endOf(name), applied.get(name) ?? 0) >= end;
     const completes = taken !== undefined && [...taken.ends].every(isCovered) ? taken : undefined;
     const { placements } = listing;
     const isMoved = JSON.stringify(placements) !== this.#recorded;
-    const isIdle = news.length === 0 && !isMoved && completes === undefined && !this.#isSnapshotDue();
+    const isIdle = grown.length === 0 && !isMoved && completes === undefined && !this.#isSnapshotDue();
     if (!isIdle || clock.now() - this.#writtenAt >= IDLE_MS)
-      await this.#writeSegment(learner, { time, news, ends, completes, placements, isMoved });
+      await this.#writeSegment(learner, { time, grown, ends, completes, placements, isMoved });
   }
 
   /** Removes ended logs from `ends`. Returns a message if the learner is behind the backup in any other log. */
@@ -328,16 +329,16 @@ export class Follower {
   }
 
   async #writeSegment(learner: Source, round: Round): Promise<void> {
-    const { time, news, ends, completes, placements, isMoved } = round;
+    const { time, grown, ends, completes, placements, isMoved } = round;
     const position = this.#position;
     const cluster = this.#cluster;
     const reached = new Map<string, number>();
     let weight = FILE_WEIGHT;
     async function* frames(): AsyncGenerator<Frame> {
-      for (const { log, first, applied } of news) {
+      for (const { log, first, applied } of grown) {
         const layout = first === 0 || log.startsWith(MACHINE_LOG_PREFIX) ? 0 : COPY_LAYOUT;
         const question = { log, from: ends.get(log) ?? 0, layout, whole: false };
-        for await (const frame of framesOf(learner, cluster, question, applied)) {
+        for await (const frame of copyFrames(learner, cluster, question, applied)) {
           if (frame.$case === 'header') reached.set(log, frame.value.to);
           if (frame.$case === 'batch') weight += frame.value.values.length;
           if (frame.$case === 'rows') for (const { value } of frame.value.rows) weight += value.length;
@@ -456,13 +457,13 @@ export class Follower {
 interface Chosen {
   readonly connected: GroupedSource;
   /** The number of known learners. */
-  readonly among: number;
+  readonly learnerCount: number;
 }
 
 interface Round {
   readonly time: number;
   /** The logs with entries that the backup lacks. */
-  readonly news: Listing['logs'];
+  readonly grown: Listing['logs'];
   readonly ends: Map<string, number>;
   readonly completes: Snapshot | undefined;
   readonly placements: readonly Placement[];

@@ -43,7 +43,7 @@ export interface Learner extends Source {
  * Copies one log from a learner, verifies the copy's checksum, and yields it as frames for a backup file. Batches are
  * cut off at slot `to`. Yields nothing if the log was ended after it was listed.
  */
-export async function* framesOf(
+export async function* copyFrames(
   learner: Source,
   cluster: string,
   question: Question,

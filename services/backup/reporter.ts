@@ -105,7 +105,7 @@ export class Reporter {
     const failure = ending ?? follower.failure ?? unlisted;
     // Send nothing while the follower is still starting without errors. Its empty report would replace the previous
     // process's, which says more.
-    const sent = hasTarget || failure !== undefined ? send(this.#reportOf(failure ?? '')) : undefined;
+    const sent = hasTarget || failure !== undefined ? send(this.#buildReport(failure ?? '')) : undefined;
     await Promise.all([sent?.catch(this.#warn), expect().catch(this.#warn)]);
   }
 
@@ -114,7 +114,7 @@ export class Reporter {
     this.#ports.log.warn({ error: error.message }, 'the state of the backup could not be reported');
   };
 
-  #reportOf(failure: string): BackupReport {
+  #buildReport(failure: string): BackupReport {
     const { follower, where, unixMs } = this.#ports;
     const { spans = [], bytes = 0, missing = '', isOpen = false } = this.#survey ?? {};
     const [last, newest] = [spans.at(-1), follower.restorableAt];

@@ -10,7 +10,7 @@ import type { Target } from '../../shared/backup/target.ts';
 import { isStoreLog } from '../../shared/machine/stores.ts';
 import { COPY_LAYOUT } from '../../shared/replica/copies.ts';
 import { SynodError } from '../../shared/base/errors.ts';
-import { framesOf } from './learner.ts';
+import { copyFrames } from './learner.ts';
 import type { Source } from './learner.ts';
 
 export interface Snapshot {
@@ -36,7 +36,7 @@ export async function takeSnapshot(
   const snapshot: Snapshot = { number: after.number, ends: new Map(), revisions: new Map(), bytes: 0 };
   async function* frames(): AsyncGenerator<Frame> {
     for (const [log, from] of after.ends)
-      for await (const frame of framesOf(learner, cluster, { log, from, layout: COPY_LAYOUT, whole: true })) {
+      for await (const frame of copyFrames(learner, cluster, { log, from, layout: COPY_LAYOUT, whole: true })) {
         note(snapshot, log, frame);
         yield frame;
       }

@@ -6,7 +6,7 @@ import type { RoleProgram } from '../../shared/host/main.ts';
 import { optional, setting, size, text } from '../../shared/process/config/values.ts';
 
 /** A member's directory, as `synodctl init` makes it. */
-export interface MemberFolder {
+export interface MemberDirectory {
   readonly role: RoleProgram['role'];
   /** The directory's base name, such as `acceptor-1`. */
   readonly name: string;
@@ -14,18 +14,18 @@ export interface MemberFolder {
 }
 
 export const nodeSettings = z.object({
-  members: setting<readonly MemberFolder[]>(
+  members: setting<readonly MemberDirectory[]>(
     'DIR,…',
     {
       describe:
         'the directories that synodctl init made for the members to run, such as acceptor-1,proposer-1,learner-1; each member reads its settings from DIR/member.env, and DIR.env overrides them',
     },
     (given) => {
-      const value: MemberFolder[] = [];
+      const value: MemberDirectory[] = [];
       for (const part of given.split(',')) {
         const path = resolve(part.trim());
         const name = basename(path);
-        const role = /^(acceptor|proposer|learner)-\d+$/.exec(name)?.[1] as MemberFolder['role'] | undefined;
+        const role = /^(acceptor|proposer|learner)-\d+$/.exec(name)?.[1] as MemberDirectory['role'] | undefined;
         if (role === undefined)
           return { must: 'must be directories with names such as acceptor-1,proposer-1,learner-1' };
         if (value.some((each) => each.role === role))

@@ -2,7 +2,7 @@
 import { configure, runRoles } from '../../shared/host/main.ts';
 import { defaultMemoryBytes } from '../../shared/process/heap.ts';
 import { nodeSettings } from './config.ts';
-import { membersOf } from './members.ts';
+import { loadMembers } from './members.ts';
 import { withShares } from './shares.ts';
 
 const SUMMARY =
@@ -10,5 +10,5 @@ const SUMMARY =
 
 runRoles(() => {
   const { config } = configure(nodeSettings, 'synod node', SUMMARY);
-  return withShares(membersOf(config, process.env), config.memory ?? defaultMemoryBytes());
+  return withShares(loadMembers(config, process.env), config.memory ?? defaultMemoryBytes());
 });

@@ -12,7 +12,7 @@ import { acceptorProgram } from '../acceptor/grpc/program.ts';
 import { learnerProgram } from '../learner/grpc/program.ts';
 import { proposerProgram } from '../proposer/grpc/program.ts';
 import { nodeSettings } from './config.ts';
-import type { MemberFolder, NodeConfig } from './config.ts';
+import type { MemberDirectory, NodeConfig } from './config.ts';
 
 type Variables = LoadOptions['env'];
 
@@ -32,19 +32,22 @@ const OF_THE_NODE = ['config', ...Object.keys(nodeSettings.shape)].map(envOf);
  * Loads the settings of all members. `env` supplies defaults, which each member's files override. Throws one
  * INVALID_ARGUMENT that lists the errors of all members.
  */
-export function membersOf({ members, data }: NodeConfig, env: Variables): ConfiguredRole[] {
+export function loadMembers({ members, data }: NodeConfig, env: Variables): ConfiguredRole[] {
   const shared = Object.fromEntries(Object.entries(env).filter(([name]) => !OF_THE_NODE.includes(name)));
   const faults: string[] = [];
   const configured = PROGRAMS.flatMap((program) => {
-    const folder = members.find(({ role }) => role === program.role);
-    if (folder === undefined) return [];
+    const directory = members.find(({ role }) => role === program.role);
+    if (directory === undefined) return [];
     try {
       const hasData = data !== undefined && 'data' in program.settings.shape;
-      return configuredIn(folder, program, { ...shared, ...(hasData && { SYNOD_DATA: resolve(data, folder.name) }) });
+      return configuredIn(directory, program, {
+        ...shared,
+        ...(hasData && { SYNOD_DATA: resolve(data, directory.name) }),
+      });
     } catch (error) {
       if (!(error instanceof SynodError)) throw error;
       faults.push(
-        ...(error instanceof ConfigError ? error.faults : [error.message]).map((why) => `${folder.name}: ${why}`),
+        ...(error instanceof ConfigError ? error.faults : [error.message]).map((why) => `${directory.name}: ${why}`),
       );
       return [];
     }
@@ -53,7 +56,7 @@ export function membersOf({ members, data }: NodeConfig, env: Variables): Config
   return configured;
 }
 
-function configuredIn({ name, path }: MemberFolder, program: RoleProgram, presets: Variables): ConfiguredRole {
+function configuredIn({ name, path }: MemberDirectory, program: RoleProgram, presets: Variables): ConfiguredRole {
   const own = {
     ...variablesIn(join(path, 'member.env')),
     ...(existsSync(`${path}.env`) && variablesIn(`${path}.env`)),

@@ -13,7 +13,7 @@ import type { Proposal } from '../../shared/paxos/proposer/context.ts';
 import { PROTOCOLS } from '../../shared/wire/codec/client.ts';
 import { bytesOf, ID_BYTES, NOTHING, writeBallot } from '../../shared/wire/codec/fields.ts';
 import { PROPOSAL_ENDS } from '../../shared/wire/codec/history.ts';
-import type { HistoryDemand, ProposalEnd } from '../../shared/wire/codec/history.ts';
+import type { HistoryQuery, ProposalEnd } from '../../shared/wire/codec/history.ts';
 import { OUTCOMES } from '../../shared/wire/codec/peers.ts';
 import type { ProposalCount, ProposalRecord } from '../../shared/wire/gen/synod/v1/history.ts';
 import type { HistoryResponse } from '../../shared/wire/gen/synod/v1/proposer_service.ts';
@@ -168,7 +168,7 @@ export class History {
   }
 
   /** A page of records, the newest first. */
-  read(wanted: Omit<HistoryDemand, 'header'>): Omit<HistoryResponse, 'header' | 'uptimeMs'> {
+  read(wanted: Omit<HistoryQuery, 'header'>): Omit<HistoryResponse, 'header' | 'uptimeMs'> {
     const records: ProposalRecord[] = [];
     const oldest = this.#oldest;
     let number = Math.min(this.#ended, wanted.before - 1);
@@ -223,12 +223,12 @@ function plus(slot: number | undefined, at: number): number | undefined {
   return slot === undefined ? undefined : slot + at;
 }
 
-function isAt(stored: StoredRange, at: number, { log, slot }: Pick<HistoryDemand, 'log' | 'slot'>): boolean {
+function isAt(stored: StoredRange, at: number, { log, slot }: Pick<HistoryQuery, 'log' | 'slot'>): boolean {
   if (log !== undefined && stored.log !== log) return false;
   return slot === undefined || stored.slot === slot - at || stored.otherSlot === slot - at;
 }
 
-function isWanted(id: EntryId, wanted: Omit<HistoryDemand, 'header'>): boolean {
+function isWanted(id: EntryId, wanted: Omit<HistoryQuery, 'header'>): boolean {
   if (id.kind === 'open-session' && !wanted.sessions) return false;
   if (wanted.session !== undefined && id.session !== wanted.session) return false;
   if (wanted.sequence !== undefined && id.sequence !== wanted.sequence) return false;

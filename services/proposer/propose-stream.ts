@@ -16,7 +16,7 @@ import { eachRange } from '../../shared/paxos/peers.ts';
 import type { Answer, Progress, Refused } from '../../shared/paxos/peers.ts';
 import type { Listener, Stream } from '../../shared/wire/calls.ts';
 import { readProposals, readProposeStreamHello } from '../../shared/wire/codec/client.ts';
-import type { ProposalsDemand } from '../../shared/wire/codec/client.ts';
+import type { ValidatedProposals } from '../../shared/wire/codec/client.ts';
 import { bytesOf, writeBallot } from '../../shared/wire/codec/fields.ts';
 import { OUTCOMES } from '../../shared/wire/codec/peers.ts';
 import { writeProgress } from '../../shared/wire/codec/progress.ts';
@@ -166,7 +166,7 @@ export class ProposeStream implements Listener<ProposeStreamRequest> {
   }
 
   /** Undefined if the proposals are refused. */
-  #take(proposals: Proposals): ProposalsDemand | undefined {
+  #take(proposals: Proposals): ValidatedProposals | undefined {
     const { payloads, firstSequence, retry } = proposals;
     const count = payloads.length;
     if (count === 0) throw new SynodError('INVALID_ARGUMENT', 'a message of proposals has none', 'unknown');
@@ -197,7 +197,7 @@ export class ProposeStream implements Listener<ProposeStreamRequest> {
     }
   }
 
-  #propose({ log, client, session }: Session, demands: readonly ProposalsDemand[], onAnswered: () => void): void {
+  #propose({ log, client, session }: Session, demands: readonly ValidatedProposals[], onAnswered: () => void): void {
     const { timeoutMs } = this.#ports;
     const [origin, awaitedBy] = [this.#stream, this.#awaitedBy];
     const { intake, requestAges } = this.#node;

@@ -9,7 +9,7 @@ import { RETENTION_LOG, STORES_LOG, sessionOpening } from '../../shared/machine/
 import type { Answer, Chosen, Refused } from '../../shared/paxos/peers.ts';
 import type { Call, Stream } from '../../shared/wire/calls.ts';
 import { readMovableLog, readOpenSessionRequest, readProposeRequest } from '../../shared/wire/codec/client.ts';
-import type { ProposeDemand } from '../../shared/wire/codec/client.ts';
+import type { ValidatedProposal } from '../../shared/wire/codec/client.ts';
 import { bytesOf, ID_BYTES, need, NOTHING, writeBallot } from '../../shared/wire/codec/fields.ts';
 import { checkHeader, readClientHeader } from '../../shared/wire/codec/header.ts';
 import type { Expected, Header } from '../../shared/wire/codec/header.ts';
@@ -213,7 +213,7 @@ export class Propose {
   }
 
   #responseOf(
-    { log, protocol }: ProposeDemand,
+    { log, protocol }: ValidatedProposal,
     chosen: Chosen,
     { client, session, sequence }: Omit<OwnAnswer, 'answer'>,
   ): ProposeResponse {

@@ -14,8 +14,8 @@ import { AcceptorServiceService } from '../../shared/wire/gen/synod/v1/acceptor_
 import type { Header } from '../../shared/wire/gen/synod/v1/common.ts';
 import { ConfigurationServiceService as Service } from '../../shared/wire/gen/synod/v1/configuration_service.ts';
 import { Needed } from '../../shared/wire/gen/synod/v1/members.ts';
-import { addressOf, hasQuorum, isPodOf, unreachableIn } from './order.ts';
-import type { Pods, Step, View } from './order.ts';
+import { addressOf, hasQuorum, isPodOf, unreachableIn } from './decisions.ts';
+import type { Pods, Step, View } from './decisions.ts';
 
 /** Timeout of a query, in milliseconds. It allows for the acceptor calling all the others before it responds. */
 const ASK_MS = 3 * CALL_MS.exchange;
@@ -53,7 +53,7 @@ export class Acceptors {
     for (const address of new Set([last?.address ?? addressOf(pods, 1), ...addresses])) {
       const connection = address === last?.address ? last : this.#connect(address, this.#options);
       try {
-        const view = await this.#viewOf(connection);
+        const view = await this.#fetchView(connection);
         // Keep looking if this member sees no quorum, because it may be the only one that is partitioned.
         if (best === undefined || hasQuorum(view)) {
           best?.connection.close();
@@ -82,21 +82,21 @@ export class Acceptors {
     const newcomers = add.map((acceptor) => ({ acceptor, address: addressOf(pods, acceptor) }));
     // An empty address makes a replaced member keep its current one.
     const replaced = replace.map((acceptor) => ({ acceptor, address: '' }));
-    const wish = { header, add: newcomers, remove: [...remove], replace: replaced, quorum: '' };
-    const { successor } = await asked.unary(Service.plan, wish, { timeoutMs: 2 * ASK_MS });
+    const planRequest = { header, add: newcomers, remove: [...remove], replace: replaced, quorum: '' };
+    const { successor } = await asked.unary(Service.plan, planRequest, { timeoutMs: 2 * ASK_MS });
     if (readConfiguration(successor).previous !== view.present.id)
       throw new SynodError('ABORTED', 'another change came first');
     // When only removing, let a departing acceptor make the change. It checks that no proposer or learner loses its
     // quorum, and one that depends on the departing acceptors may be reachable only from them.
     const addresses = add.length === 0 ? remove.map((id) => addressOf(pods, id)) : [];
-    const leaving = await this.#firstAbleTo(readConfiguration(successor), addresses);
+    const departing = await this.#firstAbleTo(readConfiguration(successor), addresses);
     try {
       const request = { header, successor, ifReached: true };
       return readConfiguration(
-        (await (leaving ?? asked).unary(Service.change, request, { timeoutMs: CHANGE_MS })).chosen,
+        (await (departing ?? asked).unary(Service.change, request, { timeoutMs: CHANGE_MS })).chosen,
       );
     } finally {
-      leaving?.close();
+      departing?.close();
     }
   }
 
@@ -121,7 +121,7 @@ export class Acceptors {
   async #firstAbleTo(successor: Configuration, addresses: readonly string[]): Promise<Connection | undefined> {
     for (const address of addresses) {
       const connection = this.#connect(address, this.#options);
-      const view = await this.#viewOf(connection).catch(() => undefined);
+      const view = await this.#fetchView(connection).catch(() => undefined);
       const isCurrent = view?.present.id === successor.previous && view.standings[0]?.isComplete === true;
       if (isCurrent && hasQuorum(view) && hasQuorum({ ...view, present: successor })) return connection;
       connection.close();
@@ -160,18 +160,18 @@ export class Acceptors {
     }
   }
 
-  async #viewOf(connection: Connection): Promise<View> {
-    const said = await connection.unary(Service.get, { header: this.#header }, { timeoutMs: ASK_MS });
-    const [history, own] = [readHistory(said.history), readStanding(said.standing)];
+  async #fetchView(connection: Connection): Promise<View> {
+    const response = await connection.unary(Service.get, { header: this.#header }, { timeoutMs: ASK_MS });
+    const [history, own] = [readHistory(response.history), readStanding(response.standing)];
     const present = history.at(-1);
     if (present === undefined || !own.isMember) throw new SynodError('UNAVAILABLE', own.trouble);
-    const proposed = said.proposed === undefined ? undefined : readConfiguration(said.proposed);
+    const proposed = response.proposed === undefined ? undefined : readConfiguration(response.proposed);
     return {
       present,
       previous: history.at(-2),
       proposed,
-      members: said.members && readMembers(said.members),
-      standings: [own, ...said.others.map(readStanding)],
+      members: response.members && readMembers(response.members),
+      standings: [own, ...response.others.map(readStanding)],
     };
   }
 }

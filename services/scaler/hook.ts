@@ -33,7 +33,7 @@ export interface Asking {
   readonly port: string;
   /** The id of the acceptor that wants to stop. */
   readonly id: string;
-  /** Performs the TLS handshake; see `towardsOperator`. */
+  /** Performs the TLS handshake; see `operatorHandshake`. */
   readonly secure: (socket: Socket) => Promise<Socket>;
 }
 
@@ -41,7 +41,10 @@ export interface Asking {
  * Returns a TLS handshake that presents the acceptor's certificate, and accepts only an operator's certificate from the
  * server. The host name is not checked, because any operator may change the acceptors anyway.
  */
-export function towardsOperator(files: CertificateFiles, identities: Identities): (socket: Socket) => Promise<Socket> {
+export function operatorHandshake(
+  files: CertificateFiles,
+  identities: Identities,
+): (socket: Socket) => Promise<Socket> {
   let certificates: Certificates | undefined;
   return async (socket) => {
     // Load the files here, so that unusable ones, as in the middle of a renewal, fail only this request and not the

@@ -5,7 +5,7 @@
  */
 import { realClock } from '../../shared/process/clock.ts';
 import { Identities } from '../../shared/rpc/tls/identity.ts';
-import { towardsOperator, waitToStop } from './hook.ts';
+import { operatorHandshake, waitToStop } from './hook.ts';
 
 /**
  * Resolves with undefined once the acceptor may stop, or with the reason why no permission was obtained. TLS is set up
@@ -17,7 +17,7 @@ async function wait(env: NodeJS.ProcessEnv): Promise<string | undefined> {
     return 'SCALER_HOST, SCALER_PORT, SYNOD_ID and SYNOD_CLUSTER must be set';
   const { SYNOD_TLS_CA: ca, SYNOD_TLS_CLIENTS_CA: clientsCa, SYNOD_TLS_CERT: cert, SYNOD_TLS_KEY: key } = env;
   const identities = new Identities(cluster, env['SYNOD_TLS_ID']);
-  const secure = towardsOperator({ ca, clientsCa, cert, key }, identities);
+  const secure = operatorHandshake({ ca, clientsCa, cert, key }, identities);
   return waitToStop({ host, port, id, secure }, realClock);
 }
 

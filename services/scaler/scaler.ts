@@ -8,10 +8,10 @@ import { ACCEPTORS_MAX } from '../../shared/paxos/quorum/quorum.ts';
 import type { Clock } from '../../shared/base/clock.ts';
 import type { Log } from '../../shared/base/log.ts';
 import type { Acceptors } from './acceptors.ts';
-import type { GoneNodes } from './gone.ts';
+import type { GoneNodes } from './deleted-nodes.ts';
 import type { SurplusLearners } from './learners.ts';
-import { hasQuorum, mayStop, nextStep, whyNotBegin } from './order.ts';
-import type { Pod, Pods, Verdict, View } from './order.ts';
+import { hasQuorum, mayStop, nextStep, whyNotBegin } from './decisions.ts';
+import type { Pod, Pods, Verdict, View } from './decisions.ts';
 import type { StoreServices } from './store-services.ts';
 
 export interface ScalerPorts {
@@ -50,7 +50,7 @@ export class Scaler {
   readonly #ports: ScalerPorts;
   readonly #questions = new Set<Question>();
   /** When each acceptor was allowed to stop, by id. */
-  readonly #letGo = new Map<number, number>();
+  readonly #allowedToStopAt = new Map<number, number>();
   #changeAt = -Infinity;
   /** The acceptors that the change in progress adds. */
   #adding: readonly number[] = [];
@@ -96,14 +96,15 @@ export class Scaler {
     const { gone } = this.#ports;
     try {
       const pods = await this.#readPods();
-      const believed = await this.#believed(questions, pods);
+      const credible = await this.#findCredible(questions, pods);
       const view = pods.replicas === 0 ? undefined : await this.#ports.acceptors.look(pods, questions.length > 0);
       this.#trouble = undefined;
       this.#logged.delete('look');
       for (const question of questions.filter((each) => this.#questions.has(each))) {
         const { id, answer } = question;
         if (view === undefined) answer({ kind: 'go' });
-        else if (believed.has(question) || isBeyondAndNamed(id, view)) answer(this.#judge(id, pods, view, adding));
+        else if (credible.has(question) || isMemberWithUnreadablePod(id, view))
+          answer(this.#judge(id, pods, view, adding));
         else answer(this.#doubt(id));
       }
       if (view === undefined) {
@@ -138,7 +139,7 @@ export class Scaler {
    * counts only if its pod is being deleted, it comes from that pod's IP address, or the pod cannot be read. The scaler
    * may read only the first seven pods.
    */
-  async #believed(questions: readonly Question[], { name }: Pods): Promise<Set<Question>> {
+  async #findCredible(questions: readonly Question[], { name }: Pods): Promise<Set<Question>> {
     const ids = new Set(questions.map(({ id }) => id).filter((id) => id <= ACCEPTORS_MAX));
     const read = async (id: number): Promise<Question[]> => {
       const own = questions.filter((question) => question.id === id);
@@ -171,20 +172,21 @@ export class Scaler {
   #judge(id: number, pods: Pods, view: View, adding: readonly number[]): Verdict {
     const { clock, log } = this.#ports;
     const verdict = mayStop(id, pods, view, { stopping: this.#stopping(), adding });
-    const matter = `stop ${id}`;
+    const topic = `stop ${id}`;
     if (verdict.kind === 'go') {
-      this.#letGo.set(id, clock.now());
-      this.#logged.delete(matter);
+      this.#allowedToStopAt.set(id, clock.now());
+      this.#logged.delete(topic);
       this.#logged.delete(`doubt ${id}`);
       log.info({ acceptor: id }, 'an acceptor may stop');
-    } else if (this.#isNew(matter, verdict.why))
+    } else if (this.#isNew(topic, verdict.why))
       log.info({ acceptor: id, why: verdict.why }, 'an acceptor has to wait before it stops');
     return verdict;
   }
 
   #stopping(): number[] {
-    for (const [id, at] of this.#letGo) if (this.#ports.clock.now() - at > STOPPING_MS) this.#letGo.delete(id);
-    return [...this.#letGo.keys()];
+    for (const [id, at] of this.#allowedToStopAt)
+      if (this.#ports.clock.now() - at > STOPPING_MS) this.#allowedToStopAt.delete(id);
+    return [...this.#allowedToStopAt.keys()];
   }
 
   async #change(pods: Pods, view: View): Promise<void> {
@@ -209,9 +211,9 @@ export class Scaler {
     this.#adding = [];
   }
 
-  #isNew(matter: string, text: string): boolean {
-    const isNew = this.#logged.get(matter) !== text;
-    this.#logged.set(matter, text);
+  #isNew(topic: string, text: string): boolean {
+    const isNew = this.#logged.get(topic) !== text;
+    this.#logged.set(topic, text);
     return isNew;
   }
 }
@@ -220,7 +222,7 @@ export class Scaler {
  * Whether the acceptor is in a configuration but its id is above those of the pods that the scaler may read. An
  * operator can add such an acceptor, and its request is then trusted.
  */
-function isBeyondAndNamed(id: number, { present, previous, proposed }: View): boolean {
+function isMemberWithUnreadablePod(id: number, { present, previous, proposed }: View): boolean {
   return (
     id > ACCEPTORS_MAX && [present, previous, proposed].some((each) => each !== undefined && idsOf(each).includes(id))
   );

@@ -9,7 +9,7 @@ import { writeHeader } from '../../shared/wire/codec/header.ts';
 import type { Header } from '../../shared/wire/gen/synod/v1/common.ts';
 import { LearnerServiceService as Service } from '../../shared/wire/gen/synod/v1/learner_service.ts';
 import type { LearnerSet } from './kubernetes.ts';
-import { addressOf } from './order.ts';
+import { addressOf } from './decisions.ts';
 
 const CALL = { timeoutMs: DEFAULT_TIMING.callMs };
 

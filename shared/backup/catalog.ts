@@ -112,12 +112,12 @@ export async function readCatalog(target: Target): Promise<Catalog> {
   const { cluster, first } = await readLabel(target).catch((error: unknown) => {
     if (!isLost(error)) throw error;
     missing.push(error.message);
-    return labelFrom(target, files, error);
+    return reconstructLabel(target, files, error);
   });
   const sizes = new Map(files.map(({ name, bytes }) => [name, bytes]));
   const chains: Chain[] = [];
   let last = first - 1;
-  for (const segment of files.flatMap(({ name, bytes }) => segmentOf(name, bytes) ?? [])) {
+  for (const segment of files.flatMap(({ name, bytes }) => parseSegmentName(name, bytes) ?? [])) {
     const { number, isGap, completes } = segment;
     if (number < first) continue;
     const lack = number > last + 1 ? lackText(last + 1, number - 1) : undefined;
@@ -141,7 +141,7 @@ export async function readCatalog(target: Target): Promise<Catalog> {
 /**
  * Reconstructs a missing or damaged label from the other files. An operator could not write an encrypted label by hand.
  */
-async function labelFrom(
+async function reconstructLabel(
   target: Target,
   files: readonly StoredFile[],
   lost: SynodError,
@@ -158,7 +158,7 @@ async function labelFrom(
   throw new SynodError('DATA_LOSS', `${lost.message}, and all other files of the backup are damaged`);
 }
 
-function segmentOf(name: string, bytes: number): Segment | undefined {
+function parseSegmentName(name: string, bytes: number): Segment | undefined {
   const [, number, year, month, hour, minute, second, completes, kind] = SEGMENT.exec(name) ?? [];
   if (number === undefined) return undefined;
   const time = Date.parse(`${[year, month, hour].join('-')}:${[minute, second].join(':')}`);

@@ -11,7 +11,7 @@ import { readChosen } from '../replica/parts.ts';
 import type { Catalog } from './catalog.ts';
 import { fetchAhead } from './fetch-ahead.ts';
 import { readFile, unlessLost } from './file.ts';
-import { revisionsOf } from './route.ts';
+import { readRevisions } from './route.ts';
 import type { Target } from './target.ts';
 
 /**
@@ -22,7 +22,7 @@ import type { Target } from './target.ts';
 export async function reachedRevisions(catalog: Catalog, signal?: AbortSignal): Promise<Map<string, number>> {
   const { cluster, chains } = catalog;
   const base = chains.flatMap(({ bases }) => bases).at(-1);
-  const reached = (base && (await revisionsOf(catalog, base).catch(unlessLost))) ?? new Map<string, number>();
+  const reached = (base && (await readRevisions(catalog, base).catch(unlessLost))) ?? new Map<string, number>();
   const scan = async (target: Target, name: string): Promise<void> => {
     let log = '';
     for await (const { $case, value } of readFile(target, name, cluster)) {

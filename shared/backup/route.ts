@@ -69,7 +69,7 @@ function unreachable(catalog: Catalog, what: string, why: string, time = Infinit
 }
 
 /** Reads the revision of each store in a base's snapshot, keyed by its log. */
-export async function revisionsOf({ target, cluster }: Catalog, base: Base): Promise<Map<string, number>> {
+export async function readRevisions({ target, cluster }: Catalog, base: Base): Promise<Map<string, number>> {
   return new Map((await readIndex(target, base.point.name, cluster)).revisions);
 }
 
@@ -82,7 +82,7 @@ export async function* readBases(
   faults: string[],
 ): AsyncGenerator<{ readonly base: Base; readonly revisions: Map<string, number> }, void> {
   for (const base of catalog.chains.flatMap(({ bases }) => bases).reverse()) {
-    const revisions = await revisionsOf(catalog, base).catch((error: unknown) => {
+    const revisions = await readRevisions(catalog, base).catch((error: unknown) => {
       if (!isLost(error)) throw error;
       faults.push(error.message);
       return undefined;

@@ -1,7 +1,7 @@
 /** Opens the place where a backup is stored. The rest of the backup code sees only the `Target` interface. */
 import { SynodError } from '../base/errors.ts';
 import { encrypted, readKey, unencrypted } from './targets/encrypted.ts';
-import { folderTarget } from './targets/folder.ts';
+import { directoryTarget } from './targets/directory.ts';
 import type { Target } from './targets/port.ts';
 
 export type { Content, StoredFile, Target } from './targets/port.ts';
@@ -14,14 +14,14 @@ export interface TargetOptions {
 /** `where` is a directory or `s3://BUCKET/PREFIX`. Nothing is created yet; the first `put` creates the directory. */
 export async function openTarget(where: string, { keyFile }: TargetOptions = {}): Promise<Target> {
   const key = keyFile === undefined ? undefined : await readKey(keyFile);
-  const target = await placeOf(where);
+  const target = await openStorage(where);
   return key === undefined ? unencrypted(target) : encrypted(target, key);
 }
 
-async function placeOf(where: string): Promise<Target> {
+async function openStorage(where: string): Promise<Target> {
   // Never treat something that looks like a URL as a path. A typo would put the backup on the very machine that it must
   // outlive.
-  if (where !== '' && !/^(s3:|[a-z][a-z0-9+]+:\/)/i.test(where)) return folderTarget(where);
+  if (where !== '' && !/^(s3:|[a-z][a-z0-9+]+:\/)/i.test(where)) return directoryTarget(where);
   const [, bucket, path = ''] = /^s3:\/\/([\w.-]+)(\/.*)?$/.exec(where) ?? [];
   if (bucket === undefined)
     throw new SynodError(
@@ -29,6 +29,6 @@ async function placeOf(where: string): Promise<Target> {
       'a backup lies in a folder or at s3://BUCKET/PREFIX. The address of a server goes into AWS_ENDPOINT_URL',
     );
   const { s3Target } = await import('./targets/s3.ts');
-  const folders = path.split('/').filter((folder) => folder !== '');
-  return s3Target(bucket, folders.map((folder) => `${folder}/`).join(''));
+  const components = path.split('/').filter((component) => component !== '');
+  return s3Target(bucket, components.map((component) => `${component}/`).join(''));
 }

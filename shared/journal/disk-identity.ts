@@ -213,7 +213,7 @@ function compare(diskIdentity: DiskIdentity, owner: DiskOwner): void {
 
 async function write(disk: Disk, diskIdentity: DiskIdentity): Promise<void> {
   const bytes = new TextEncoder().encode(
-    JSON.stringify({ ...diskIdentity, check: checkOf(diskIdentity) }, undefined, 2) + '\n',
+    JSON.stringify({ ...diskIdentity, check: computeChecksum(diskIdentity) }, undefined, 2) + '\n',
   );
   // Write the copies one after the other, so that a crash always leaves one intact.
   for (const name of IDENTITY_NAMES) await replaceFile(disk, TEMPORARY, name, bytes);
@@ -237,7 +237,7 @@ function parse(text: string): DiskIdentity | 'damaged' {
   }
   if (typeof value !== 'object' || value === null) return 'damaged';
   const { check, ...v } = value as Partial<Record<keyof DiskIdentity | 'check', unknown>>;
-  if (check !== checkOf(v)) return 'damaged';
+  if (check !== computeChecksum(v)) return 'damaged';
   const { format, cluster, configuration, role, id, disk, begun } = v;
   if (typeof format !== 'number' || typeof cluster !== 'string' || typeof configuration !== 'string') return 'damaged';
   if (typeof role !== 'string' || typeof id !== 'number' || typeof disk !== 'string') return 'damaged';
@@ -249,6 +249,6 @@ function parse(text: string): DiskIdentity | 'damaged' {
  * Computes the checksum over all fields in their order, including unknown ones, so that files of newer formats can be
  * verified too.
  */
-function checkOf(fields: object): string {
+function computeChecksum(fields: object): string {
   return crc32(JSON.stringify(fields)).toString(16).padStart(8, '0');
 }

@@ -3,7 +3,15 @@ export type { JournalOptions } from './options.ts';
 export { JOURNAL_DEFAULTS } from './options.ts';
 export type { OpenedJournal } from './open.ts';
 export { lostJournalError, openJournal } from './open.ts';
-export { isObsolete, isSpoiledReserve, journalsOn, partOf, removeBlanks, removePart, withFileNames } from './parts.ts';
+export {
+  isObsolete,
+  isDamagedUnusedJournal,
+  journalsOn,
+  partOf,
+  removeBlanks,
+  removePart,
+  withFileNames,
+} from './parts.ts';
 export type { RestoredAcceptor } from './restored.ts';
 export { writeRestored } from './restored.ts';
 export {

@@ -169,7 +169,7 @@ export class SegmentedJournal implements Journal {
 
   get room(): number {
     const { kind } = this.#spare;
-    return roomIn(this.#options, this.#used(), this.#placeLeft(), kind === 'no-space' || kind === 'at-limit');
+    return roomIn(this.#options, this.#used(), this.#bytesLeft(), kind === 'no-space' || kind === 'at-limit');
   }
 
   append(entry: Uint8Array): number {
@@ -240,11 +240,11 @@ export class SegmentedJournal implements Journal {
     if (this.#life === 'closed' || this.#life === 'closing') return;
     await this.#trimming;
     if (this.#life === 'open') this.#life = 'closing';
-    await this.#quiet();
+    await this.#untilIdle();
     if (this.#unmarked && this.#remaining() >= SECTOR) {
       this.#markWanted = true;
       this.#kick();
-      await this.#quiet();
+      await this.#untilIdle();
     }
     this.#life = 'closed';
     for (const waiter of this.#waiters.splice(0)) waiter.failed(closedError());
@@ -290,7 +290,7 @@ export class SegmentedJournal implements Journal {
       this.seekRoom();
       return;
     }
-    if (worst <= this.#placeLeft()) return;
+    if (worst <= this.#bytesLeft()) return;
     const why =
       spare.kind === 'no-space'
         ? `the next journal segment cannot be made: ${spare.why}`
@@ -299,7 +299,7 @@ export class SegmentedJournal implements Journal {
   }
 
   /** Bytes left in the current segment after all unsynced entries, including the record in flight. */
-  #placeLeft(): number {
+  #bytesLeft(): number {
     return this.#remaining() - MARK_RESERVE - this.#queuedWorst;
   }
 
@@ -313,7 +313,7 @@ export class SegmentedJournal implements Journal {
   }
 
   /** Waits until the write loop is idle. */
-  async #quiet(): Promise<void> {
+  async #untilIdle(): Promise<void> {
     let pumping = this.#pumping;
     while (pumping !== undefined) {
       await pumping;
@@ -542,7 +542,7 @@ export class SegmentedJournal implements Journal {
     const isPlenty = this.lack === undefined && this.bytes + segmentBytes <= bytesMax / 2;
     const mayStay = isPlenty && this.#reusable === undefined && segment.readers === 0 && segment.size === segmentBytes;
     const name = temporaryName(segment.number);
-    const stays = mayStay && (await this.#renames(segment.name, name));
+    const stays = mayStay && (await this.#tryRename(segment.name, name));
     if (!stays) await this.#disk.remove(segment.name);
     // Sync the directory after each segment, so that a crash leaves neither a gap in the numbering nor a partly
     // overwritten file under a segment's name.
@@ -552,7 +552,7 @@ export class SegmentedJournal implements Journal {
   }
 
   /** Renames a file. Returns false if the disk is too full even for a rename. */
-  async #renames(from: string, to: string): Promise<boolean> {
+  async #tryRename(from: string, to: string): Promise<boolean> {
     try {
       await this.#disk.rename(from, to);
       return true;

@@ -47,7 +47,7 @@ export async function openJournal(disk: Disk, options: JournalOptions): Promise<
   if (scanned === undefined) return create(disk, options);
   if (scanned.kind === 'refused') throw refusalError(scanned);
   try {
-    return await goOn(disk, options, scanned);
+    return await recover(disk, options, scanned);
   } catch (error) {
     await closeAll(scanned.segments);
     throw error;
@@ -100,15 +100,15 @@ async function create(disk: Disk, options: JournalOptions): Promise<OpenedJourna
   return { journal, heads: [], verdict: { kind: 'new' }, prepared: journal.prepared };
 }
 
-async function goOn(disk: Disk, options: JournalOptions, scanned: Scanned): Promise<OpenedJournal> {
+async function recover(disk: Disk, options: JournalOptions, scanned: Scanned): Promise<OpenedJournal> {
   const { seed, end } = scanned;
   const newest = scanned.segments[scanned.segments.length - 1]?.segment;
   const verdict = tailVerdict(end, newest);
-  const kept = scanned.segments.filter(({ segment }) => segment.number >= end.oldest);
-  const oldest = kept[0];
+  const retained = scanned.segments.filter(({ segment }) => segment.number >= end.oldest);
+  const oldest = retained[0];
   if (oldest === undefined) throw new SynodError('INTERNAL', 'a scanned journal has no segment');
   const heads = await readHead(oldest, seed);
-  const segments = kept.map(({ segment }) => segment);
+  const segments = retained.map(({ segment }) => segment);
   let tail = end.tail === 'clean' ? await keepTail(scanned, segments) : undefined;
   // Also switch to a new segment if the current one predates a lowering of `segmentBytes`. It could otherwise fill a
   // `bytesMax` that was lowered at the same time.

@@ -49,7 +49,11 @@ export function isObsolete({ history, journals }: ConfigurationState, number: nu
  * used. An acceptor lists a journal in `configurations` before it writes to it. In case that file is an old copy, a
  * roster, a second segment or any readable entry also counts as evidence of use.
  */
-export async function isSpoiledReserve(disk: Disk, { journals }: ConfigurationState, number: number): Promise<boolean> {
+export async function isDamagedUnusedJournal(
+  disk: Disk,
+  { journals }: ConfigurationState,
+  number: number,
+): Promise<boolean> {
   if (number === 1 || journals.some((journal) => journal.number === number)) return false;
   const part = partOf(disk, number);
   if ((await part.list()).some(showsUse)) return false;

@@ -31,7 +31,7 @@ export async function readEntries(readable: Readable, from: number, to: number, 
       readMemory(readable, position, to, visit);
       return;
     }
-    const segment = segmentOf(readable.segments, position);
+    const segment = findSegment(readable.segments, position);
     if (segment === undefined) return;
     const next = await readSegment(readable, segment, position, Math.min(to, readable.onDisk()), visit);
     if (next === undefined) return;
@@ -44,7 +44,7 @@ export async function readEntries(readable: Readable, from: number, to: number, 
  * neither.
  */
 export function fetchedWith(segments: readonly Segment[], position: number): number {
-  const segment = segmentOf(segments, position);
+  const segment = findSegment(segments, position);
   const next =
     segment?.positions[indexAfter(segment, position)] ?? segments.find(({ first }) => first > position)?.first;
   return (next ?? Infinity) - 1;
@@ -61,7 +61,7 @@ function readMemory(readable: Readable, from: number, to: number, visit: Visit):
 }
 
 /** The segment that contains a position: the last one that begins at or before it. */
-function segmentOf(segments: readonly Segment[], position: number): Segment | undefined {
+function findSegment(segments: readonly Segment[], position: number): Segment | undefined {
   let found: Segment | undefined;
   for (const segment of segments) {
     if (segment.first > position) break;

@@ -171,7 +171,7 @@ export async function scanSegment(
     const { header, bytes, whole } = await recordAt(window, at, seed);
     if (!whole || header === undefined) {
       if (until !== undefined || tail !== undefined) break;
-      tail = judgeTail(await lookBehind(segment, seed, at, last.type));
+      tail = judgeTail(await inspectTail(segment, seed, at, last.type));
       // Read this offset again with a fresh buffer. If a running acceptor has written a record here meanwhile, the
       // verdict is discarded.
       window = new Window(segment.file, segment.size);
@@ -183,7 +183,7 @@ export async function scanSegment(
     const isLate = tail !== undefined && mode === 'read';
     tail = undefined;
     if (isLate) break;
-    const damage = damageOf(header, bytes, {
+    const damage = findDamage(header, bytes, {
       segment: segment.number,
       offset: at,
       next,
@@ -229,7 +229,7 @@ async function recordAt(
 /**
  * Checks a record with a valid header against what is expected at its place. Returns the kind of damage, or undefined.
  */
-function damageOf(
+function findDamage(
   header: Header,
   bytes: Uint8Array,
   place: { segment: number; offset: number; next: number; heads: number; previous: number },
@@ -247,7 +247,7 @@ function damageOf(
 /**
  * Examines the sectors after the last intact record of the newest segment, and returns the evidence for `judgeTail`.
  */
-async function lookBehind(segment: Segment, seed: number, at: number, type: RecordType): Promise<TailEvidence> {
+async function inspectTail(segment: Segment, seed: number, at: number, type: RecordType): Promise<TailEvidence> {
   const last = type === 'entries' || type === 'mark' ? type : 'prologue';
   const word = patternWord(seed, segment.number);
   const window = new Window(segment.file, segment.size);

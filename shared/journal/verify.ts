@@ -73,7 +73,7 @@ export async function verifyJournal(disk: Disk): Promise<JournalReport> {
   let before: JournalReport | undefined;
   for (let i = 0; ; i++) {
     try {
-      const report = await look(disk, () => undefined);
+      const report = await scanOnce(disk, () => undefined);
       if (isSteady(report.verdict) || i >= TRIES) return report;
       if (before !== undefined && sameVerdict(before.verdict, report.verdict)) return report;
       before = report;
@@ -89,12 +89,12 @@ export async function verifyJournal(disk: Disk): Promise<JournalReport> {
  * reach.
  */
 export async function dumpJournal(disk: Disk, visit: (item: DumpItem) => void): Promise<JournalReport> {
-  return look(disk, (found) => {
+  return scanOnce(disk, (found) => {
     dumpRecord(found, visit);
   });
 }
 
-async function look(disk: Disk, visit: (found: Found) => void): Promise<JournalReport> {
+async function scanOnce(disk: Disk, visit: (found: Found) => void): Promise<JournalReport> {
   let records = 0;
   let entries = 0;
   let newest = -1;

@@ -93,11 +93,11 @@ export function sendPaced<Res>(stream: Stream<Res>, message: Res): Promise<boole
 
 function drained(stream: Stream<never>): Promise<boolean> {
   return new Promise((resolve) => {
-    const goOn = (): void => {
-      stream.offCancelled(goOn);
+    const wake = (): void => {
+      stream.offCancelled(wake);
       resolve(!stream.isCancelled);
     };
-    stream.onDrain = goOn;
-    stream.onCancelled(goOn);
+    stream.onDrain = wake;
+    stream.onCancelled(wake);
   });
 }

@@ -10,7 +10,7 @@ interface Encoder<T> {
 }
 
 /** A writer retains a buffer as large as its longest message, so it is discarded after a message above this size. */
-const KEPT_BYTES_MAX = 64 * 1024;
+const REUSE_BYTES_MAX = 64 * 1024;
 
 let idle: BinaryWriter | undefined;
 
@@ -20,7 +20,7 @@ export function encoded<T>(type: Encoder<T>, message: T): Uint8Array {
   // Take the writer out of the pool first. If encoding throws, it holds a partial message and must not be reused.
   idle = undefined;
   const bytes = type.encode(message, writer).finish();
-  if (bytes.length <= KEPT_BYTES_MAX) idle = writer;
+  if (bytes.length <= REUSE_BYTES_MAX) idle = writer;
   return bytes;
 }
 

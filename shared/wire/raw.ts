@@ -102,8 +102,8 @@ function decodeRequest(method: Method, bytes: Buffer): unknown {
   // A request this short cannot have more than `FEW_PARTS` parts, so skip the counting.
   if (bytes.length <= FEW_PARTS) return method.requestDeserialize(bytes);
   const { message, parts, characters } = decodeCounting(method.requestDeserialize, bytes, PARTS_MAX.request);
-  const held = parts * PART_BYTES + characters * CHARACTER_BYTES;
-  if (held > FEW_PARTS * PART_BYTES) decodedBytes.set(message as object, held);
+  const heapBytes = parts * PART_BYTES + characters * CHARACTER_BYTES;
+  if (heapBytes > FEW_PARTS * PART_BYTES) decodedBytes.set(message as object, heapBytes);
   return message;
 }
 

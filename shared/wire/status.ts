@@ -118,8 +118,8 @@ export interface ReceivedStatus {
  */
 export function errorOf(status: ReceivedStatus): { error: SynodError; leader: string | undefined } {
   const code = codeOf(status.code);
-  const said = status.get(OUTCOME_TRAILER);
-  const outcome: Outcome = said === 'none' || (said === undefined && code === 'UNIMPLEMENTED') ? 'none' : 'unknown';
+  const stated = status.get(OUTCOME_TRAILER);
+  const outcome: Outcome = stated === 'none' || (stated === undefined && code === 'UNIMPLEMENTED') ? 'none' : 'unknown';
   const slot = status.get(SLOT_TRAILER);
   return {
     error: new SynodError(code, shortened(messageOf(status.details)), outcome)

@@ -11,9 +11,9 @@ import { text } from 'node:stream/consumers';
 import { afterAll, afterEach, beforeAll, expect, test } from '@jest/globals';
 import { issue } from '../../shared/ops/cert/authority.ts';
 import type { Pair } from '../../shared/ops/cert/authority.ts';
-import { PAUSE_MS, towardsOperator, waitToStop } from '../../services/scaler/hook.ts';
-import { serverOf } from '../../services/scaler/port.ts';
-import type { ScalerTls } from '../../services/scaler/port.ts';
+import { PAUSE_MS, operatorHandshake, waitToStop } from '../../services/scaler/hook.ts';
+import { serverOf } from '../../services/scaler/server.ts';
+import type { ScalerTls } from '../../services/scaler/server.ts';
 import type { HttpServer } from '../../shared/rpc/http.ts';
 import { Identities } from '../../shared/rpc/tls/identity.ts';
 import { authorityOf, rightPair, WRONG } from '../support/certificates.ts';
@@ -71,7 +71,7 @@ function hook(port: number, own: ScalerTls['files'], onPause?: () => void): Prom
       return super.after(ms, callback);
     }
   }
-  const secure = towardsOperator(own, identities);
+  const secure = operatorHandshake(own, identities);
   return waitToStop({ host: '127.0.0.1', port: String(port), id: '1', secure }, new HastyClock());
 }
 

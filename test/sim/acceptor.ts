@@ -182,7 +182,7 @@ export class SimAcceptor extends SimNode {
   crash(how: 'kill' | 'power'): void {
     this.isUp = false;
     this.world.watch?.crash(this.name);
-    this.own?.silenceForEver();
+    this.own?.stopSending();
     this.own = undefined;
     this.disk.end(how, this.prng);
   }
@@ -436,7 +436,7 @@ export class SimAcceptor extends SimNode {
       clock: this.clock(),
       log: this.#log(),
       defer: (flush) => flush(),
-      onOvertaken: (hello) => this.own?.heardLearner(hello),
+      onOvertaken: (hello) => this.own?.onLearnerAhead(hello),
       dropped: () => undefined,
     };
     const sessions = (this.#sessions = new Sessions(ports));
@@ -584,7 +584,7 @@ export class SimAcceptor extends SimNode {
   /** Delivers the hello of a learner that is in a later configuration than this acceptor. */
   hearAhead(learner: SimLearner, number: number): void {
     const configuration = this.world.chain.link(number).id;
-    this.own?.heardLearner({ ...this.#header('learner', learner.id), configuration, configurationNumber: number });
+    this.own?.onLearnerAhead({ ...this.#header('learner', learner.id), configuration, configurationNumber: number });
   }
 
   tellNewest(to: SimProposer | SimLearner): void {

@@ -1,5 +1,5 @@
 /** What the parts of an acceptor need around them in a test. */
-import { limitsOf, type Limits } from '../../services/acceptor/limits.ts';
+import { divideMemory, type Limits } from '../../services/acceptor/limits.ts';
 import { memoryOf } from '../../shared/base/budget.ts';
 import type { Clock } from '../../shared/base/clock.ts';
 import { Scheduler } from '../../shared/base/scheduler.ts';
@@ -10,7 +10,7 @@ const STILL: Clock = { now: () => 0, after: () => () => undefined };
 
 /** Those of a process with so much memory. */
 export function acceptorLimits(bytes = 2 ** 30): Limits {
-  return limitsOf(memoryOf(bytes, silentLog, STILL), DEFAULT_TIMING);
+  return divideMemory(memoryOf(bytes, silentLog, STILL), DEFAULT_TIMING);
 }
 
 export function schedulerOn(clock: Clock): Scheduler {

@@ -167,7 +167,7 @@ export class Cluster {
   /** Cuts the power. Returns the disk for the next start. */
   stop(id: number): MemoryDisk {
     const { own, disk } = this.running.get(id)!;
-    own.silenceForEver();
+    own.stopSending();
     this.running.delete(id);
     return disk.crash(this.#prng);
   }

@@ -113,12 +113,12 @@ async function onPlan(
     remove: request.remove,
     quorum: request.quorum === '' ? undefined : readText(request.quorum, 'quorum', QUORUM_MAX),
   });
-  const heard = await own.contacts.ask([...present.members, ...successor.members]);
+  const standings = await own.contacts.ask([...present.members, ...successor.members]);
   // A standby cannot vote until it becomes a member, so it counts as available as soon as it answers.
-  const there = heard.filter(({ speaks, isMember }) => speaks || !isMember).map(({ disk }) => disk);
+  const available = standings.filter(({ speaks, isMember }) => speaks || !isMember).map(({ disk }) => disk);
   const unreachable = ({ members }: Configuration): number[] =>
-    idsOf({ members: members.filter(({ disk }) => !there.includes(disk)) });
-  const full = heard.filter(({ lacksSpace }) => lacksSpace).map(({ disk }) => disk);
+    idsOf({ members: members.filter(({ disk }) => !available.includes(disk)) });
+  const full = standings.filter(({ lacksSpace }) => lacksSpace).map(({ disk }) => disk);
   return {
     present: writeConfiguration(present),
     successor: writeConfiguration(successor),

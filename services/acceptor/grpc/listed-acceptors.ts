@@ -17,14 +17,14 @@ import { AcceptorServiceService } from '../../../shared/wire/gen/synod/v1/accept
 
 interface Listed {
   /** The introduction in the last Status response from this acceptor's address. */
-  said?: Introduction;
+  reported?: Introduction;
   /** Whether that response named a newer configuration than the one asked about. */
   isAhead?: boolean;
   /** The error message of the last Status call; undefined if it succeeded. */
-  trouble?: string | undefined;
+  lastError?: string | undefined;
   asking?: Promise<void> | undefined;
   /** Number of consecutive introductions that could not be confirmed. */
-  doubted: number;
+  unconfirmed: number;
 }
 
 /**
@@ -36,7 +36,7 @@ const WAIT_MS = 250;
  * A warning is logged only after this many unconfirmed introductions in a row, because the first calls to a freshly
  * started acceptor often fail.
  */
-const DOUBTED_MAX = 8;
+const UNCONFIRMED_WARN_AT = 8;
 
 export class ListedAcceptors {
   readonly #host: MemberPorts;
@@ -51,25 +51,25 @@ export class ListedAcceptors {
    * Returns whether the process at `peer`'s address has the same disk and start as the introduction, in this
    * configuration. Never rejects.
    */
-  async confirm(told: Introduction, peer: Member, configuration: Named): Promise<boolean> {
-    const listed = this.#listed.getOrInsert(peer, new Map()).getOrInsert(configuration.id, { doubted: 0 });
+  async confirm(claimed: Introduction, peer: Member, configuration: Named): Promise<boolean> {
+    const listed = this.#listed.getOrInsert(peer, new Map()).getOrInsert(configuration.id, { unconfirmed: 0 });
     listed.asking ??= this.#call(peer, listed, configuration).finally(() => (listed.asking = undefined));
     const isInTime = await within(this.#host.clock, WAIT_MS, listed.asking);
-    const { said, trouble } = listed;
-    if (said?.disk === told.disk && sameStart(said, told)) {
-      listed.doubted = 0;
+    const { reported, lastError } = listed;
+    if (reported?.disk === claimed.disk && sameStart(reported, claimed)) {
+      listed.unconfirmed = 0;
       return true;
     }
     // No warning for an empty disk: its acceptor becomes a standby at once (R17), and its start would not be recorded
     // anyway.
-    if (told.roster.kind === 'none') return false;
+    if (claimed.roster.kind === 'none') return false;
     // No warning if the peer has moved on to a newer configuration: its Status then reports the start number of that
     // one.
-    if (trouble === undefined && listed.isAhead === true && said?.disk === told.disk) return false;
-    const isOther = isInTime && trouble === undefined;
-    if (++listed.doubted === DOUBTED_MAX || (isOther && listed.doubted === 1))
+    if (lastError === undefined && listed.isAhead === true && reported?.disk === claimed.disk) return false;
+    const isOther = isInTime && lastError === undefined;
+    if (++listed.unconfirmed === UNCONFIRMED_WARN_AT || (isOther && listed.unconfirmed === 1))
       this.#host.log.warn(
-        { acceptor: peer.id, address: peer.address, start: told.start, error: trouble },
+        { acceptor: peer.id, address: peer.address, start: claimed.start, error: lastError },
         `a start of acceptor ${peer.id} is not stored, because ${isOther ? 'another process' : 'nobody'} answers at its address (--acceptors)`,
       );
     return false;
@@ -80,13 +80,13 @@ export class ListedAcceptors {
       const request = { header: writeHeader(headerIn(this.#host.header, configuration)) };
       // This call may outlast `WAIT_MS`. Its result then confirms the peer's next introduction.
       const status = await peer.connection.unary(AcceptorServiceService.status, request, { timeoutMs: CALL_MS.status });
-      const said = readIntroduction(status.introduction);
-      if (said.acceptor !== peer.id) throw peer.wrongAddress({ role: 'acceptor', id: said.acceptor });
-      listed.said = said;
+      const reported = readIntroduction(status.introduction);
+      if (reported.acceptor !== peer.id) throw peer.wrongAddress({ role: 'acceptor', id: reported.acceptor });
+      listed.reported = reported;
       listed.isAhead = (status.process?.configuration?.number ?? 1) > configuration.number;
-      listed.trouble = undefined;
+      listed.lastError = undefined;
     } catch (error) {
-      listed.trouble = messageOf(error);
+      listed.lastError = messageOf(error);
       peer.reconnectAfterFailure(error);
     }
   }

@@ -98,12 +98,12 @@ export class MemberChanges {
   }
 
   excuse(request: ExcuseRequest): ExcuseResponse {
-    const leaving = {
+    const removal = {
       learners: request.learners,
       after: readMembers(request.after, 'after'),
       needed: readNeeded(request),
     };
-    const { isFreed: freed, lost, ...answer } = excuse(this.#own, this.#followers, leaving);
+    const { isFreed: freed, lost, ...answer } = excuse(this.#own, this.#followers, removal);
     return { ...answer, freed, lost: [...lost] };
   }
 
@@ -115,12 +115,12 @@ export class MemberChanges {
     if (this.#isBusy) throw new SynodError('UNAVAILABLE', 'this acceptor is working on another change: try again');
     this.#isBusy = true;
     const own = this.#own;
-    return changeMembers(own, change, needed, async (acceptor, leaving) => {
-      if (acceptor.disk === own.disk) return excuse(own, this.#followers, leaving);
+    return changeMembers(own, change, needed, async (acceptor, removal) => {
+      if (acceptor.disk === own.disk) return excuse(own, this.#followers, removal);
       const request = {
         header: writeHeader(this.#header),
-        learners: [...leaving.learners],
-        after: writeMembers(leaving.after),
+        learners: [...removal.learners],
+        after: writeMembers(removal.after),
         needed: NEEDED.indexOf(needed) as WireNeeded,
       };
       const { connection } = this.#peers.member(acceptor.acceptor, own.addressOf(acceptor));

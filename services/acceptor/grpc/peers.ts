@@ -25,7 +25,7 @@ const UNUSED_MS = 120_000;
  * Shorter idle limit, in milliseconds, for a connection that is not established. Former members are polled every 5 s,
  * and a slow attempt to connect to one must survive until the next poll.
  */
-const IN_VAIN_MS = 7_000;
+const UNCONNECTED_MS = 7_000;
 
 export class Peers {
   readonly #host: MemberPorts;
@@ -98,8 +98,8 @@ export class Peers {
   closeUnused(): void {
     const now = this.#host.clock.now();
     for (const [key, { member, usedAt }] of this.#members) {
-      const isInVain = !member.connection.isUp && member.connection.unaryCalls === 0;
-      if (now - usedAt < (isInVain ? IN_VAIN_MS : UNUSED_MS)) continue;
+      const isUnconnected = !member.connection.isUp && member.connection.unaryCalls === 0;
+      if (now - usedAt < (isUnconnected ? UNCONNECTED_MS : UNUSED_MS)) continue;
       member.close();
       this.#members.delete(key);
     }

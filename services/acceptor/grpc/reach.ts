@@ -1,7 +1,7 @@
 /** Asks the proposers and learners over gRPC which acceptors they can reach, before an automatic reconfiguration. */
 import { messageOf } from '../../../shared/base/errors.ts';
 import type { Succession } from '../reconfiguration/changes.ts';
-import { objectionsOf, type Witness } from '../reconfiguration/objections.ts';
+import { findObjections, type Witness } from '../reconfiguration/objections.ts';
 import { Member } from '../../../shared/host/member.ts';
 import type { MemberPorts } from '../../../shared/host/member.ts';
 import { isHeard, ON_WIRE } from '../../../shared/ops/member.ts';
@@ -29,7 +29,7 @@ export async function objectionsTo(
   const objectionsAt = async (role: Role): Promise<string[]> => {
     const members = [...addresses(role)].map(([id, address]) => new Member(role, id, address, host));
     try {
-      return await objectionsOf(
+      return await findObjections(
         role,
         members.map((member) => witnessOf(role, member, host, timeoutMs)),
         change,
@@ -56,19 +56,19 @@ function witnessOf(role: Role, { id, connection }: Member, host: MemberPorts, ti
     return undefined;
   };
   const hears = async (): Promise<number[]> => {
-    const said: Said =
+    const response: Said =
       role === 'proposer'
         ? { role, status: await connection.unary(ProposerServiceService.status, { header }, { timeoutMs }), logs: [] }
         : { role, status: await connection.unary(LearnerServiceService.status, { header }, { timeoutMs }), logs: [] };
-    return said.status.links
-      .filter((link) => link.role === ON_WIRE.acceptor && isHeard(said, link))
+    return response.status.links
+      .filter((link) => link.role === ON_WIRE.acceptor && isHeard(response, link))
       .map(({ id }) => id);
   };
   const { reach } = role === 'proposer' ? ProposerServiceService : LearnerServiceService;
   return {
     id,
-    hears: () => hears().catch(noAnswer),
-    troubleWith: (acceptor) =>
+    connectedAcceptors: () => hears().catch(noAnswer),
+    probe: (acceptor) =>
       connection
         .unary(reach, { header, acceptor: writeMember(acceptor) }, { timeoutMs })
         .then(({ trouble }) => trouble, noAnswer),

@@ -42,7 +42,7 @@ import { openDataDirectory } from '../data-directory.ts';
 import { acceptorService } from './service.ts';
 import { Sessions } from '../sessions.ts';
 import type { FollowerPorts } from '../followers.ts';
-import { limitsOf, type Limits } from '../limits.ts';
+import { divideMemory, type Limits } from '../limits.ts';
 import type { Directory } from '../../../shared/host/discovery/directory.ts';
 import { overQuota, statusResponse } from './status.ts';
 import { timedDisk } from './timed-disk.ts';
@@ -55,7 +55,7 @@ const UNUSED_MS = 2_000;
  * Another acceptor is shown as disconnected after this many milliseconds without a response. Normally it answers a call
  * every second.
  */
-const UNHEARD_MS = 15_000;
+const DISCONNECTED_MS = 15_000;
 /**
  * Time limits during shutdown, in milliseconds: for answering the messages already received, and for reporting the last
  * journal position to the other acceptors.
@@ -153,13 +153,13 @@ class AcceptorProcess implements RunningAcceptor {
     this.#metrics = acceptorMetrics(this.#host.metrics);
     this.#peers = new Peers(this.#host);
     const later = (): Configurations['later'] => this.#own?.later;
-    this.#limits = limitsOf(this.#host.memory, this.#host.timing);
+    this.#limits = divideMemory(this.#host.memory, this.#host.timing);
     const streams: FollowerPorts = {
       get expected() {
         return { cluster, configuration: later()?.id ?? configuration };
       },
       later,
-      onOvertaken: (hello) => this.#own?.heardLearner(hello),
+      onOvertaken: (hello) => this.#own?.onLearnerAhead(hello),
       core: () => this.core,
       members: () => this.configurations.members,
       dropped: this.#metrics.dropped,
@@ -229,7 +229,7 @@ class AcceptorProcess implements RunningAcceptor {
       ],
       facing: 'roles',
       onInvariant: (error) => {
-        own.silenceForEver();
+        own.stopSending();
         this.#ports.onFatal('an invariant broke', error);
       },
       onAnswered: callMetrics(host.metrics),
@@ -324,7 +324,7 @@ class AcceptorProcess implements RunningAcceptor {
           log.warn({ configuration }, 'an unused journal was damaged, and is made anew: check the disk');
         },
         onJournalFailed: (error) => {
-          this.#own?.silenceForEver();
+          this.#own?.stopSending();
           onFatal('the journal could not be written (R4)', error);
         },
       },
@@ -399,7 +399,7 @@ class AcceptorProcess implements RunningAcceptor {
       // explain the disagreement.
       onRefused: (reason, finding) => void this.#refuse(reason, finding === 'behind'),
       onFatal: (reason, error) => {
-        this.#own?.silenceForEver();
+        this.#own?.stopSending();
         onFatal(reason, error);
       },
     };
@@ -518,13 +518,13 @@ class AcceptorProcess implements RunningAcceptor {
   }
 
   #links(): Link[] {
-    const links = this.#others().map((peer) => peer.link((peer.heardMsAgo ?? Infinity) < UNHEARD_MS));
+    const links = this.#others().map((peer) => peer.link((peer.heardMsAgo ?? Infinity) < DISCONNECTED_MS));
     const now = this.#host.clock.now();
     const heard = (at: number) => ({ connected: true, heardMsAgo: Math.max(0, Math.round(now - at)) });
-    for (const { proposer, peer, queuedBytes, heardAt } of this.sessions.status())
-      links.push({ role: Role.ROLE_PROPOSER, id: proposer, address: peer, ...heard(heardAt), queuedBytes });
-    for (const { learner, peer, queuedBytes, heardAt } of this.followers.status())
-      links.push({ role: Role.ROLE_LEARNER, id: learner, address: peer, ...heard(heardAt), queuedBytes });
+    for (const { proposer, peer, queuedBytes, lastFrameAt } of this.sessions.status())
+      links.push({ role: Role.ROLE_PROPOSER, id: proposer, address: peer, ...heard(lastFrameAt), queuedBytes });
+    for (const { learner, peer, queuedBytes, lastFrameAt } of this.followers.status())
+      links.push({ role: Role.ROLE_LEARNER, id: learner, address: peer, ...heard(lastFrameAt), queuedBytes });
     return links;
   }
 

@@ -18,7 +18,7 @@ import { findShortfall, listLost } from './shortfall.ts';
  */
 export type Needed = 'holders' | 'one' | 'none';
 
-export interface Leaving {
+export interface LearnerRemoval {
   readonly learners: readonly number[];
   /** The list of members after these learners are removed. */
   readonly after: ClusterMembers;
@@ -57,7 +57,7 @@ export interface MembersChanged {
   readonly keptBecause: string;
 }
 
-export type AskAcceptor = (acceptor: ConfigurationMember, leaving: Leaving) => Promise<Excused>;
+export type AskAcceptor = (acceptor: ConfigurationMember, removal: LearnerRemoval) => Promise<Excused>;
 
 /** Resolves once a list with the change is chosen. It is safe to repeat. */
 export async function changeMembers(
@@ -77,12 +77,12 @@ export async function changeMembers(
     if (needed === 'holders') requireEachGroup(list, after);
     return after;
   };
-  const leaving = { learners, after: apply(own.members.list), needed };
+  const removal = { learners, after: apply(own.members.list), needed };
   const update = (list: ClusterMembers): ClusterMembers => {
     // Fail if a concurrent change has removed a learner that this removal relied on. Otherwise two removals at
     // different acceptors could each count on the learner that the other removes.
     const changed = apply(list);
-    const isOvertaken = listedIds(leaving.after, 'learner').some((id) => !listedIds(changed, 'learner').includes(id));
+    const isOvertaken = listedIds(removal.after, 'learner').some((id) => !listedIds(changed, 'learner').includes(id));
     if (isOvertaken && listedIds(list, 'learner').some((id) => learners.includes(id)))
       throw new SynodError('UNAVAILABLE', 'another change of the learners came first: try again');
     return changed;
@@ -91,7 +91,7 @@ export async function changeMembers(
   const { answers } = await gather<Excused & { readonly id: number }>(
     asked.map((member) => [
       member.acceptor,
-      ask(member, leaving).then((answer) => ({ ...answer, id: member.acceptor })),
+      ask(member, removal).then((answer) => ({ ...answer, id: member.acceptor })),
     ]),
   );
   const idsWhere = (has: (answer: Excused) => boolean): number[] =>
@@ -136,7 +136,11 @@ function requireEachGroup(before: ClusterMembers, after: ClusterMembers): void {
 }
 
 /** Evaluates a proposed removal at this acceptor, and stops waiting for those learners if this start still does. */
-export function excuse(own: Configurations, followers: Followers, { learners, after, needed }: Leaving): Excused {
+export function excuse(
+  own: Configurations,
+  followers: Followers,
+  { learners, after, needed }: LearnerRemoval,
+): Excused {
   const { core, members } = own;
   const isFreed = core?.membership.excuse((learner) => learners.includes(learner)) ?? false;
   if (core === undefined || !own.canVote) return { isFreed, canJudge: false, objection: '', lost: [] };

@@ -115,9 +115,9 @@ export class Changes {
    * Computes the configuration that the requested change would produce, without proposing it, and returns it with the
    * current one.
    */
-  async plan(wish: RequestedChange): Promise<{ present: Configuration; successor: Configuration }> {
+  async plan(request: RequestedChange): Promise<{ present: Configuration; successor: Configuration }> {
     const present = this.#present();
-    return { present, successor: await plan(present, wish, this.#own.listed, this.#contacts, this.#own.history) };
+    return { present, successor: await plan(present, request, this.#own.listed, this.#contacts, this.#own.history) };
   }
 
   /**
@@ -177,7 +177,8 @@ export class Changes {
     this.#dueSince ??= now;
     if (now - this.#dueSince < (positionIn(present, this.#own) + 1) * TURN_MS) return;
     this.#dueSince = undefined;
-    const work = voted === undefined ? this.#replace(lost) : this.#alone(() => this.#decide(this.#basis(), voted));
+    const work =
+      voted === undefined ? this.#replace(lost) : this.#exclusively(() => this.#decide(this.#basis(), voted));
     work.catch((error: unknown) => {
       if (this.#failure === messageOf(error)) return;
       this.#failure = messageOf(error);
@@ -203,7 +204,7 @@ export class Changes {
   async #replace(lost: readonly ConfigurationMember[]): Promise<Configuration> {
     this.#isReplacing = true;
     try {
-      return await this.change(await this.#replacementOf(lost), `acceptor ${this.#own.acceptor} (replace.after)`);
+      return await this.change(await this.#planReplacement(lost), `acceptor ${this.#own.acceptor} (replace.after)`);
     } finally {
       this.#isReplacing = false;
     }
@@ -213,12 +214,12 @@ export class Changes {
    * Plans to replace all these members. If that meets an objection, tries each one alone, so that one unreachable
    * standby does not block the others.
    */
-  async #replacementOf(lost: readonly ConfigurationMember[]): Promise<Configuration> {
+  async #planReplacement(lost: readonly ConfigurationMember[]): Promise<Configuration> {
     const { successor } = await this.plan({ replace: lost.map(({ acceptor }) => ({ acceptor })) });
     const objection = await this.#objectionTo(successor);
     if (objection === undefined) return successor;
     for (const member of lost.length > 1 ? lost : []) {
-      const single = await this.#replacementOf([member]).catch(() => undefined);
+      const single = await this.#planReplacement([member]).catch(() => undefined);
       if (single !== undefined) return single;
     }
     throw objection;
@@ -263,7 +264,7 @@ export class Changes {
     const atMs = Math.floor(this.#ports.wallNow());
     const isNew = (member: ConfigurationMember): boolean =>
       present.members[positionIn(present, member)]?.address !== member.address;
-    return this.#alone(async () => {
+    return this.#exclusively(async () => {
       // Loop because the decree may choose a new list of members instead. The configuration is then unchanged, and is
       // proposed again in the next decree.
       for (;;) {
@@ -277,7 +278,7 @@ export class Changes {
     });
   }
 
-  async #alone<T>(work: () => Promise<T>): Promise<T> {
+  async #exclusively<T>(work: () => Promise<T>): Promise<T> {
     if (this.#isBusy) throw new SynodError('UNAVAILABLE', 'this acceptor is working on another change: try again');
     this.#isBusy = true;
     try {
@@ -388,7 +389,7 @@ export class Changes {
       // form a phase-1 quorum, nothing has been chosen, and R8 allows any value.
       const free = (await this.#ask(basis, ballot, undefined, true)).filter(({ vote }) => vote === undefined);
       const isFree = quorumOf(present).isPhase1(setOf(free.map(({ position }) => position)));
-      if (!isFree) throw inTheWay(present, found, error);
+      if (!isFree) throw blockedByVoteError(present, found, error);
       if (reserved === undefined && wanted !== undefined && isConfiguration(wanted)) throw error;
       return wanted;
     }
@@ -442,7 +443,7 @@ function isSameSuccessor(a: Successor, b: Successor): boolean {
   return !isConfiguration(b) && hasSameContents(a, b);
 }
 
-function inTheWay(present: Configuration, found: Configuration, cause: unknown): SynodError {
+function blockedByVoteError(present: Configuration, found: Configuration, cause: unknown): SynodError {
   return new SynodError(
     'FAILED_PRECONDITION',
     `configuration ${found.number} (${changeText([present], found)}) may be chosen, so no other change can be made, and the cluster goes on as it is. ` +

@@ -146,10 +146,10 @@ export class Configurations implements Own {
   }
 
   /** Stops all sending, also of messages whose records become durable later. */
-  silenceForEver(): void {
+  stopSending(): void {
     this.#life = 'ending';
     for (const { core, transfer } of this.#epochs.values()) {
-      core.silenceForEver();
+      core.stopSending();
       transfer?.stop();
     }
   }
@@ -294,8 +294,8 @@ export class Configurations implements Own {
 
   // ── from one configuration to the next ───────────────────────────────────────────────────────────────────────────────
 
-  learn(told: readonly Configuration[]): void {
-    const [known, newest] = [this.history.at(-1), told.at(-1)];
+  learn(received: readonly Configuration[]): void {
+    const [known, newest] = [this.history.at(-1), received.at(-1)];
     if (this.#life !== 'running' || newest === undefined || newest.number <= (known?.number ?? 0)) return;
     const isBare = this.firstRoster.kind === 'none';
     // If the first configuration names this disk, the roster protocol (R5) decides whether it may vote, so do not adopt
@@ -305,7 +305,7 @@ export class Configurations implements Own {
     closed?.post({ kind: 'close' });
     // Keep the entries already known, because each acceptor takes the addresses of the first configuration from its own
     // settings.
-    const newer = told.filter(({ number }) => number > (known?.number ?? 0));
+    const newer = received.filter(({ number }) => number > (known?.number ?? 0));
     this.#history = withNewer({ ...this.#journals.state, history: this.#history }, newer).history;
     if (isBare) this.#dropFirst();
     this.#logChange(newest);
@@ -340,7 +340,7 @@ export class Configurations implements Own {
    * lost, and no other may know of the change. The hello has only the configuration's id, so this acceptor can adopt it
    * only if it has voted for it. Otherwise it pauses.
    */
-  heardLearner({ id, configuration, configurationNumber: number = 1 }: Header): void {
+  onLearnerAhead({ id, configuration, configurationNumber: number = 1 }: Header): void {
     const { proposed } = this;
     if (proposed?.id === configuration) this.learn([...this.history, proposed]);
     else if (number > this.number && this.history.length > 0)
@@ -435,8 +435,8 @@ export class Configurations implements Own {
   async #endStreams(newest: Configuration): Promise<void> {
     const closed = [...this.#epochs.values()].filter(({ number }) => number < newest.number);
     for (const epoch of closed) {
-      if (epoch.isHeard) await epoch.core.answered(LAST_VOTES_MS);
-      epoch.isHeard = false;
+      if (epoch.isServing) await epoch.core.answered(LAST_VOTES_MS);
+      epoch.isServing = false;
     }
     if (!this.#epochs.has(newest.number)) this.#ports.onChanged(newest);
   }
@@ -448,10 +448,10 @@ export class Configurations implements Own {
   #onComplete(number: number): void {
     this.#enqueue(async () => {
       const { state } = this.#journals;
-      const kept = state.journals.filter((journal) => journal.number >= number);
+      const remaining = state.journals.filter((journal) => journal.number >= number);
       await this.#journals.save({
         ...state,
-        journals: kept.map((journal) => (journal.number === number ? { number, isComplete: true } : journal)),
+        journals: remaining.map((journal) => (journal.number === number ? { number, isComplete: true } : journal)),
       });
       this.#ports.log.info({ number }, 'this acceptor is complete: it has inherited all logs');
       await this.#sweep();
@@ -488,7 +488,7 @@ export class Configurations implements Own {
       { ...this.#options, ...opened, roster, disk: this.disk, acceptors, voters, members: this.members },
       {
         ...this.#ports,
-        ...streamsWhile(() => epoch.isHeard, this.#ports),
+        ...streamsWhile(() => epoch.isServing, this.#ports),
         ask: (to, introduction) =>
           this.peerOf(endpoints.find(({ acceptor }) => acceptor === to) as Endpoint).introduce(named, introduction),
         isPaused: () => this.#overtaken.because(this.number) !== undefined,
@@ -497,8 +497,8 @@ export class Configurations implements Own {
       },
     );
     const source = new TransferSource(core, { disk: this.disk, configuration: named.id });
-    const epoch: Epoch = { ...named, endpoints, core, source, transfer: undefined, isHeard: number === this.number };
-    if (!epoch.isHeard) core.post({ kind: 'close' });
+    const epoch: Epoch = { ...named, endpoints, core, source, transfer: undefined, isServing: number === this.number };
+    if (!epoch.isServing) core.post({ kind: 'close' });
     if (!this.#journals.isComplete(number)) epoch.transfer = this.#transferInto(core, previous, own as Configuration);
     this.#epochs.set(number, epoch);
     return epoch;
@@ -516,7 +516,7 @@ export class Configurations implements Own {
 
   #onRefused(refusal: Refusal, finding?: Finding): void {
     if (finding !== 'empty') {
-      this.silenceForEver();
+      this.stopSending();
       return this.#ports.onRefused(explain(this, refusal), finding);
     }
     this.#refusal = asStandby(this, refusal);

@@ -51,7 +51,7 @@ export interface Epoch {
    * Whether the epoch's messages are delivered to proposers and learners. False once it is closed and has sent its last
    * votes.
    */
-  isHeard: boolean;
+  isServing: boolean;
 }
 
 /**
@@ -67,29 +67,29 @@ export function withRoster(stored: RosterState, configuration: Configuration): R
  * newer configuration.
  */
 export function streamsWhile(
-  isHeard: () => boolean,
+  isServing: () => boolean,
   { proposers, learners }: Pick<CorePorts, 'proposers' | 'learners'>,
 ): Pick<CorePorts, 'proposers' | 'learners'> {
   return {
     proposers: {
       reply: (token, message) => {
-        if (isHeard()) proposers.reply(token, message);
+        if (isServing()) proposers.reply(token, message);
       },
     },
     learners: {
       reply: (token, message, position) => {
-        if (isHeard()) learners.reply(token, message, position);
+        if (isServing()) learners.reply(token, message, position);
       },
       publish: (votes, position, awaitedBy) => {
-        if (isHeard()) learners.publish(votes, position, awaitedBy);
+        if (isServing()) learners.publish(votes, position, awaitedBy);
       },
     },
   };
 }
 
-export function startEpoch({ core, transfer, isHeard }: Epoch): void {
+export function startEpoch({ core, transfer, isServing }: Epoch): void {
   core.start();
-  if (!isHeard) core.membership.onClosed();
+  if (!isServing) core.membership.onClosed();
   transfer?.start();
 }
 

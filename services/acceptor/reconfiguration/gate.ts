@@ -86,14 +86,14 @@ export class TransferGate implements Gate {
 
   #hold(log: string, event: AcceptorEvent): void {
     // Drop the event if the buffer is full. Its sender retries, as for any lost message.
-    const isKept = this.#waitingBytes < this.#bytesMax;
+    const fits = this.#waitingBytes < this.#bytesMax;
     const others = this.#waiting.get(log);
-    if (isKept) this.#waitingBytes += EVENT_BYTES + valueBytesOf(event);
-    if (isKept && others !== undefined) others.push(event);
-    if (others !== undefined || (!isKept && this.#waiting.size >= LOGS_MAX)) return;
+    if (fits) this.#waitingBytes += EVENT_BYTES + valueBytesOf(event);
+    if (fits && others !== undefined) others.push(event);
+    if (others !== undefined || (!fits && this.#waiting.size >= LOGS_MAX)) return;
     // Mark the log as wanted even if the event was dropped. Requests for a log that cannot be copied may fill the
     // buffer, and must not starve the other logs.
-    this.#waiting.set(log, isKept ? [event] : []);
+    this.#waiting.set(log, fits ? [event] : []);
     this.#onWanted();
   }
 

@@ -15,9 +15,9 @@ export interface Witness {
    * Returns the acceptors that the member currently receives messages from. Existing links count, because they may
    * still work when new connections fail.
    */
-  hears(): Promise<readonly number[] | undefined>;
+  connectedAcceptors(): Promise<readonly number[] | undefined>;
   /** Has the member probe this acceptor. Returns the error message, or '' if the probe succeeds. */
-  troubleWith(acceptor: ConfigurationMember): Promise<string | undefined>;
+  probe(acceptor: ConfigurationMember): Promise<string | undefined>;
 }
 
 /** What a change would mean for one member. */
@@ -56,7 +56,7 @@ const NEEDS = {
  * answer. That is lenient on purpose: terminating pods cannot wait long, so one member among several must not delay
  * their removal.
  */
-export async function objectionsOf(
+export async function findObjections(
   role: keyof typeof NEEDS,
   witnesses: readonly Witness[],
   change: Succession,
@@ -78,10 +78,10 @@ export async function objectionsOf(
 }
 
 async function effectOn(who: string, witness: Witness, { present, planned }: Succession): Promise<Effect[]> {
-  const heard = await witness.hears();
+  const heard = await witness.connectedAcceptors();
   if (heard === undefined) return [];
   const troublesWith = (members: readonly ConfigurationMember[]): Promise<(string | undefined)[]> =>
-    Promise.all(members.map((member) => witness.troubleWith(member)));
+    Promise.all(members.map((member) => witness.probe(member)));
   const newcomers = newcomersOf(present, planned);
   const quorumsIn = (of: Configuration): Quorums => {
     const counts = (member: ConfigurationMember): boolean =>
@@ -89,9 +89,9 @@ async function effectOn(who: string, witness: Witness, { present, planned }: Suc
     const [quorum, positions] = [quorumOf(of), setOf(of.members.flatMap((member, at) => (counts(member) ? [at] : [])))];
     return { phase2: quorum.isPhase2(positions), both: hasBothQuorums(quorum, positions) };
   };
-  const said = await troublesWith(newcomers);
+  const probeErrors = await troublesWith(newcomers);
   const troubles = newcomers.flatMap(({ acceptor }, at) => {
-    const trouble = said[at] ?? '';
+    const trouble = probeErrors[at] ?? '';
     return trouble === '' ? [] : [`does not reach acceptor ${acceptor} (${shortened(trouble)})`];
   });
   // Ignore a member that reaches no current acceptor either, since the change costs it nothing. A member that has just

@@ -8,12 +8,12 @@ import type { Log } from '../../../shared/base/log.ts';
 import type { Named } from '../../../shared/reconfiguration/peer.ts';
 
 /** How long a learner's report stays valid, in milliseconds. The learner repeats it with each attempt to connect. */
-const SAID_MS = 10_000;
+const REPORT_VALID_MS = 10_000;
 /**
  * A pause is logged only once it exceeds this many milliseconds. Short pauses are normal, because some learner always
  * learns of a change before some acceptor.
  */
-const USUAL_MS = 2_000;
+const LOG_AFTER_MS = 2_000;
 
 interface Claim extends Named {
   readonly learner: number;
@@ -35,7 +35,7 @@ export class Overtaken {
    */
   because(number: number): Refusal | undefined {
     const claim = this.#claim;
-    const holds = claim !== undefined && claim.number > number && this.#ports.clock.now() - claim.at < SAID_MS;
+    const holds = claim !== undefined && claim.number > number && this.#ports.clock.now() - claim.at < REPORT_VALID_MS;
     return holds ? { kind: 'overtaken', learner: claim.learner, theirs: claim.number, own: number } : undefined;
   }
 
@@ -53,7 +53,7 @@ export class Overtaken {
     const before = this.because(own) === undefined ? undefined : this.#claim;
     const { since = at, isLogged = false } = before ?? {};
     this.#claim = { learner, id, number, since, at, isLogged };
-    if (isLogged || at - since < USUAL_MS) return;
+    if (isLogged || at - since < LOG_AFTER_MS) return;
     this.#claim.isLogged = true;
     this.#ports.log.error(
       { learner, number, own },

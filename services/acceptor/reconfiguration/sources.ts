@@ -67,7 +67,7 @@ export class Sources {
   /** Lists all logs, tombstones and recorded learners that must be copied. Rejects if too few sources answer. */
   async list(): Promise<Omit<Names, 'source'>> {
     let isWanted = true;
-    const answers = await this.#ask((peer) => namesAt(peer, this.#own.number, () => isWanted));
+    const answers = await this.#ask((peer) => fetchNames(peer, this.#own.number, () => isWanted));
     isWanted = false;
     const lists = [...answers.values()];
     return {
@@ -150,7 +150,7 @@ export class Sources {
  * Pages through one source's log names, then its tombstones. Both lists must come from the same journal: with logs from
  * one and tombstones from another, a log that only the first has ended would be in neither.
  */
-async function namesAt(peer: Peer, number: number, isWanted: () => boolean): Promise<Names> {
+async function fetchNames(peer: Peer, number: number, isWanted: () => boolean): Promise<Names> {
   const [logs, tombstones]: [string[], Uint8Array[]] = [[], []];
   let source: Source | undefined;
   let learners: readonly RecordedLearner[] = [];
@@ -176,7 +176,7 @@ function packTombstones(tombstones: readonly string[]): Uint8Array {
 }
 
 /** Unpacks a page of tombstones from `Sources.list` into hex strings. */
-export function tombstonesIn(page: Uint8Array): string[] {
+export function unpackTombstones(page: Uint8Array): string[] {
   const length = page.length / TOMBSTONE_BYTES;
   return Array.from({ length }, (_, at) => toHex(page.subarray(TOMBSTONE_BYTES * at, TOMBSTONE_BYTES * (at + 1))));
 }

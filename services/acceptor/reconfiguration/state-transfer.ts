@@ -14,7 +14,7 @@ import type { Log } from '../../../shared/base/log.ts';
 import type { Core } from '../core.ts';
 import { TransferGate } from './gate.ts';
 import { CALL_MS } from '../../../shared/reconfiguration/peer.ts';
-import { tombstonesIn } from './sources.ts';
+import { unpackTombstones } from './sources.ts';
 import type { Broken, Sources } from './sources.ts';
 
 export interface TransferPorts {
@@ -74,7 +74,7 @@ export class StateTransfer {
   /** Logs that this process copied, at least in part, before the list was fetched. */
   readonly #early = new Set<string>();
   /** The value of `#comingCount` that was last passed to the state machine. */
-  #told = 0;
+  #reportedComing = 0;
   #urgentRounds = 0;
   #urgentLogs = 0;
   #trouble: { readonly since: number; why: string; isLogged: boolean } | undefined;
@@ -88,7 +88,7 @@ export class StateTransfer {
     this.#sources = sources;
     this.#ports = ports;
     this.#gate = core.gate = new TransferGate(core, ports.waitingBytesMax, () => {
-      this.#hurry();
+      this.#startUrgentRound();
     });
   }
 
@@ -113,14 +113,14 @@ export class StateTransfer {
 
   // ── logs that are wanted ─────────────────────────────────────────────────────────────────────────────────────────────
 
-  #hurry(): void {
+  #startUrgentRound(): void {
     if (this.#urgentRounds >= URGENT_ROUNDS) return;
     this.#urgentRounds++;
     this.#ports.soon(() => void this.#copyWanted());
   }
 
   async #copyWanted(): Promise<void> {
-    for (let logs = this.#free(this.#gate.wanted); logs.length > 0; logs = this.#free(this.#gate.wanted)) {
+    for (let logs = this.#pickBatch(this.#gate.wanted); logs.length > 0; logs = this.#pickBatch(this.#gate.wanted)) {
       if ((await this.#untilDone(() => this.#round(logs))) === undefined) break;
       this.#urgentLogs += logs.length;
     }
@@ -131,7 +131,7 @@ export class StateTransfer {
    * The first of these logs that no round is copying. Logs already begun get half of the places if others wait. That way, long logs do not
    * hold up others, and a flood of new names holds up no long log.
    */
-  #free(logs: Iterable<string>): string[] {
+  #pickBatch(logs: Iterable<string>): string[] {
     const most = Math.min(LOGS_AT_ONCE, FIRST_LOGS + Math.floor(this.#urgentLogs / FIRST_LOGS));
     const fresh: string[] = [];
     const begun: string[] = [];
@@ -139,8 +139,8 @@ export class StateTransfer {
       if (!this.#busy.has(log) && !this.#broken.has(log)) (this.#next.has(log) ? begun : fresh).push(log);
       if (fresh.length === most) break;
     }
-    const kept = Math.min(begun.length, Math.floor(most / 2));
-    return [...fresh.slice(0, most - kept), ...begun].slice(0, most);
+    const placesForBegun = Math.min(begun.length, Math.floor(most / 2));
+    return [...fresh.slice(0, most - placesForBegun), ...begun].slice(0, most);
   }
 
   // ── all logs ─────────────────────────────────────────────────────────────────────────────────────────────────────────
@@ -208,7 +208,7 @@ export class StateTransfer {
   async #storeTombstones(pages: readonly Uint8Array[]): Promise<true> {
     const known = this.#core.machine.state.tombstones;
     for (const page of pages) {
-      const tombstones = tombstonesIn(page).filter((tombstone) => !known.has(tombstone));
+      const tombstones = unpackTombstones(page).filter((tombstone) => !known.has(tombstone));
       // Await an empty write even if the page has nothing new, to let other work run between pages.
       if (tombstones.length === 0) await this.#store([]);
       for (let at = 0; at < tombstones.length; at += TOMBSTONES_A_RECORD)
@@ -241,7 +241,7 @@ export class StateTransfer {
       for (const log of logs) this.#busy.delete(log);
       // Requests may have arrived for logs that this round had claimed but not finished, so start an urgent round for
       // them.
-      if (logs.some((log) => this.#gate.isWanted(log))) this.#hurry();
+      if (logs.some((log) => this.#gate.isWanted(log))) this.#startUrgentRound();
     }
   }
 
@@ -256,7 +256,7 @@ export class StateTransfer {
     if (records.length > 0) await this.#store(records);
     // This log is new, and its requests are about to pass the gate. Update the count of logs still to be copied first,
     // so that the new log does not take their room under `logs.max`.
-    else if (this.#told !== this.#comingCount) await this.#offer([]);
+    else if (this.#reportedComing !== this.#comingCount) await this.#offer([]);
     if (next !== undefined) return void this.#next.set(log, next);
     const isEmpty = !this.#core.machine.state.logs.has(log);
     if (!isEmpty) await this.#store([wholeRecord(log)]);
@@ -284,13 +284,13 @@ export class StateTransfer {
    */
   async #offer(records: readonly AcceptorRecord[]): Promise<boolean> {
     const { learners } = this.#gate;
-    this.#told = this.#comingCount;
+    this.#reportedComing = this.#comingCount;
     const answer = await this.#core.calls.ask(CALL_MS.handOver, (from) => ({
       kind: 'inherit',
       from,
       records,
       learners,
-      coming: this.#told,
+      coming: this.#reportedComing,
     }));
     return answer.kind === 'inherited' && answer.isStored;
   }

@@ -74,8 +74,8 @@ export class TransferSource {
     let [group, bytes] = [new Array<Wanted>(), 0];
     for (const wanted of logs) {
       group.push(wanted);
-      const kept = this.#core.machine.state.logs.get(wanted.log)?.index ?? { bytes: 0, records: 0 };
-      bytes += kept.bytes + kept.records * RANGE_BYTES;
+      const size = this.#core.machine.state.logs.get(wanted.log)?.index ?? { bytes: 0, records: 0 };
+      bytes += size.bytes + size.records * RANGE_BYTES;
       if (bytes < ANSWER_BYTES) continue;
       yield group;
       [group, bytes] = [[], 0];

@@ -10,7 +10,7 @@ import {
   dumpJournal,
   hasChanged,
   isObsolete,
-  isSpoiledReserve,
+  isDamagedUnusedJournal,
   journalsOn,
   lostConfigurationsError,
   lostJournalError,
@@ -139,7 +139,7 @@ async function withoutReserved(disk: Disk, state: ConfigurationState | undefined
   const all = await journalsOn(disk);
   const last = all.at(-1);
   if (state === undefined || last === undefined || isObsolete(state, last)) return all;
-  if (!(await isSpoiledReserve(disk, state, last))) return all;
+  if (!(await isDamagedUnusedJournal(disk, state, last))) return all;
   io.err(
     `the journal of configuration ${last} is damaged, but was only made ready for a change; the next change makes it anew`,
   );

@@ -5,18 +5,18 @@ import type { Content } from './port.ts';
  * last piece can be recognised by its length. The first piece has `firstSize` bytes.
  */
 export async function* inPieces(content: Content, size: number, firstSize = size): AsyncGenerator<Buffer, void> {
-  let held: Uint8Array[] = [];
+  let buffered: Uint8Array[] = [];
   let lacking = firstSize;
   for await (let rest of content) {
     while (rest.length >= lacking) {
-      const piece = Buffer.concat([...held, rest.subarray(0, lacking)]);
+      const piece = Buffer.concat([...buffered, rest.subarray(0, lacking)]);
       rest = rest.subarray(lacking);
-      held = [];
+      buffered = [];
       lacking = size;
       yield piece;
     }
-    held.push(rest);
+    buffered.push(rest);
     lacking -= rest.length;
   }
-  yield Buffer.concat(held);
+  yield Buffer.concat(buffered);
 }

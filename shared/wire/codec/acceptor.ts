@@ -98,7 +98,7 @@ export function decodeSessionRequest(
     messages: [],
   };
   visitFrame(bytes, ACCEPT, {
-    onRun: (run) => frame.messages.push(acceptOf(run)),
+    onRun: (run) => frame.messages.push(decodeAccept(run)),
     onNumber: (field, value) => {
       if (field === PULSE) frame.pulse = value;
     },
@@ -150,7 +150,7 @@ export interface SessionFrame extends Pulsed {
 export function decodeSessionResponse(bytes: Uint8Array): SessionFrame {
   const frame: Mutable<SessionFrame> = { welcome: undefined, messages: [] };
   visitFrame(bytes, ACCEPTED, {
-    onRun: (run) => frame.messages.push(acceptedOf(run)),
+    onRun: (run) => frame.messages.push(decodeAccepted(run)),
     onNumber: (field, value) => {
       if (field === PULSE) frame.pulse = value;
     },
@@ -288,10 +288,10 @@ export function writeAccept(m: Accept): wire.Accept {
 
 /** Validates an Accept that the generated decoder has parsed, as in the unary call. */
 export function readAccept(m: wire.Accept): Accept {
-  return acceptOf(runOf(m, 'accept', [m.count, m.values, m.watermark, m.chosenFrom, m.awaitedBy]));
+  return decodeAccept(runOf(m, 'accept', [m.count, m.values, m.watermark, m.chosenFrom, m.awaitedBy]));
 }
 
-function acceptOf({ log, ballot, first, fields }: DecodedRun): Accept {
+function decodeAccept({ log, ballot, first, fields }: DecodedRun): Accept {
   const batch = readBatch(first, numberIn(fields[4]) ?? 0, bytesIn(fields[5]) ?? NOTHING, 'accept');
   checkBatchLimits(batch);
   // R9: at a fast ballot, proposers compete for each slot separately, so an Accept may have only one value.
@@ -520,10 +520,10 @@ function writeAccepted(m: Accepted): wire.Accepted {
 }
 
 function readAccepted(m: wire.Accepted): Accepted {
-  return acceptedOf(runOf(m, 'accepted', [m.count, m.identity, m.voted, m.watermark]));
+  return decodeAccepted(runOf(m, 'accepted', [m.count, m.identity, m.voted, m.watermark]));
 }
 
-function acceptedOf({ log, ballot, first, fields }: DecodedRun): Accepted {
+function decodeAccepted({ log, ballot, first, fields }: DecodedRun): Accepted {
   const count = slotCount(first, numberIn(fields[4]) ?? 0, 'accepted.count');
   const identity = readIdentity(ballot, count, bytesIn(fields[5]), 'accepted');
   const voted = readVoted(bytesIn(fields[6]), 'accepted.voted');

@@ -28,7 +28,7 @@ export interface SessionPlace {
   readonly acknowledged: number;
 }
 
-export interface ProposeDemand {
+export interface ValidatedProposal {
   readonly header: Header;
   readonly log: string;
   readonly protocol: Protocol;
@@ -53,7 +53,7 @@ export const PAYLOAD_BYTES_MAX = LIMITS.valueBytesMax - 64 * 1024;
  */
 const STORE_COMMAND_BYTES_MAX = LIMITS.valueBytesMax - 16 * 1024;
 
-export function readProposeRequest(m: ProposeRequest): ProposeDemand {
+export function readProposeRequest(m: ProposeRequest): ValidatedProposal {
   const protocol = readProtocol(m.protocol);
   const client = m.client.length === 0 ? undefined : clientId(m.client, 'client');
   const header = readClientHeader(m.header);
@@ -129,7 +129,7 @@ export function readProposeStreamHello(m: ProposeStreamHello): StreamHello {
   };
 }
 
-export interface ProposalsDemand {
+export interface ValidatedProposals {
   readonly firstSequence: number;
   readonly payloads: readonly Uint8Array[];
   readonly acknowledged: number;
@@ -139,7 +139,7 @@ export interface ProposalsDemand {
   readonly tags?: readonly Uint8Array[];
 }
 
-export function readProposals(m: Proposals, log: string): ProposalsDemand {
+export function readProposals(m: Proposals, log: string): ValidatedProposals {
   if (m.payloads.length === 0) refuse('proposals.payloads is empty: at least one value is needed');
   const acknowledged = whole(m.acknowledged, 'proposals.acknowledged');
   const firstSequence = readSequence(m.firstSequence, m.payloads.length, acknowledged);

@@ -41,7 +41,7 @@ export function encodeRun(
   rest: readonly Field[],
   before: Uint8Array = NOTHING,
 ): Buffer {
-  const head = headOf(run);
+  const head = encodeHead(run);
   const first = unlessZero(run.first);
   let size = head.length + sizeOf(first);
   for (const field of rest) size += sizeOf(field);
@@ -127,7 +127,7 @@ export function visitFrame(frame: Uint8Array, outer: readonly [number, number], 
     const { at } = from;
     const tag = from.varint();
     let run: DecodedRun | undefined;
-    if (tag === lengthTag(outer[0])) run = runIn(frame, from.skip(from.varint()), from.at, outer[1]);
+    if (tag === lengthTag(outer[0])) run = decodeRunIn(frame, from.skip(from.varint()), from.at, outer[1]);
     else if (tag % 8 !== 0) skipField(from, tag);
     if (run === undefined && tag % 8 !== 0) continue;
     if (othersAt < at) visitor.onOthers(frame.subarray(othersAt, at));
@@ -145,7 +145,7 @@ const FIELDS_MAX = 12;
  * Decodes the run message inside the wrapper at [begin, end). Returns undefined if the wrapper's `oneof` holds
  * something other than `field`.
  */
-function runIn(frame: Uint8Array, begin: number, end: number, field: number): DecodedRun | undefined {
+function decodeRunIn(frame: Uint8Array, begin: number, end: number, field: number): DecodedRun | undefined {
   if (begin === end || frame[begin] !== lengthTag(field)) return undefined;
   const from = new ByteReader(frame, 'a frame', begin + 1);
   if (from.varint() !== end - from.at) return undefined;
@@ -205,7 +205,7 @@ let last: { readonly log: string; readonly ballot: Ballot; readonly head: Uint8A
  * Encodes fields 1 and 2 (log and ballot), and caches the result, because they rarely change between messages. It
  * borrows the encoder of Resign, which has exactly those two fields.
  */
-function headOf({ log, ballot }: Run): Uint8Array {
+function encodeHead({ log, ballot }: Run): Uint8Array {
   if (last?.log !== log || !sameBallot(last.ballot, ballot))
     last = { log, ballot, head: Resign.encode({ log, ballot: writeBallot(ballot) }).finish() };
   return last.head;

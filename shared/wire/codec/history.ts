@@ -15,7 +15,7 @@ const LIMIT = 100;
 export const PROPOSAL_ENDS = [undefined, 'chosen', 'known', 'refused', 'timeout'] as const;
 export type ProposalEnd = 'chosen' | 'known' | 'refused' | 'timeout';
 
-export interface HistoryDemand {
+export interface HistoryQuery {
   readonly header: Header;
   readonly log: string | undefined;
   /** The first digits of a client id, lower-case hex; empty for any client. */
@@ -29,7 +29,7 @@ export interface HistoryDemand {
   readonly sessions: boolean;
 }
 
-export function readHistoryRequest(m: HistoryRequest): HistoryDemand {
+export function readHistoryRequest(m: HistoryRequest): HistoryQuery {
   if (m.client.length > ID_BYTES)
     refuse(`client has ${m.client.length} bytes: the id of a client has ${String(ID_BYTES)}`);
   if (m.limit > HISTORY_LIMIT_MAX)

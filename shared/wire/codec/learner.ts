@@ -159,7 +159,7 @@ export function decodeFollowResponse(bytes: Uint8Array): FollowFrame {
   const messages: ToLearnerOrTip[] = [];
   const frame: Mutable<FollowFrame> = { welcome: undefined, position: -1, messages };
   visitFrame(bytes, VOTES, {
-    onRun: (run) => messages.push(votesOf(run)),
+    onRun: (run) => messages.push(decodeVotes(run)),
     onNumber: (field, value) => {
       if (field === POSITION) frame.position = readPosition(value, 'position');
       else if (field === PULSE) frame.pulse = value;
@@ -323,10 +323,10 @@ export function readRecordedLearner({ learner, learnerDisk }: wire.RecordedLearn
 }
 
 function readVotes(m: wire.Votes): Votes {
-  return votesOf(runOf(m, 'votes', [m.count, m.values, m.watermark, m.identities.at(-1)]));
+  return decodeVotes(runOf(m, 'votes', [m.count, m.values, m.watermark, m.identities.at(-1)]));
 }
 
-function votesOf({ log, ballot, first, fields }: DecodedRun): Votes {
+function decodeVotes({ log, ballot, first, fields }: DecodedRun): Votes {
   const count = slotCount(first, numberIn(fields[4]) ?? 0, 'votes.count');
   const values = bytesIn(fields[5]);
   const batch = values && readBatch(first, count, values, 'votes');

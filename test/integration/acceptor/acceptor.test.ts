@@ -289,7 +289,7 @@ describe('a restart', () => {
     const promised = await callPrepare(to(second.acceptor), prepare(4));
     expect(promised.answer).toMatchObject({ $case: 'promised', value: { votes: [{ ballot: { round: 3 } }] } });
     // The first one is dead, and its disk answers nothing: ending it waits for nothing.
-    first.acceptor.core.silenceForEver();
+    first.acceptor.core.stopSending();
   });
 });
 

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
 import { logsMaxOf } from '../../../services/acceptor/config.ts';
 import { nodeSettings } from '../../../services/node/config.ts';
-import { membersOf } from '../../../services/node/members.ts';
+import { loadMembers } from '../../../services/node/members.ts';
 import { withShares } from '../../../services/node/shares.ts';
 import { heapLimit } from '../../../shared/process/heap.ts';
 import { connectionsMaxOf } from '../../../shared/rpc/descriptors.ts';
@@ -30,7 +30,7 @@ function write(file: string, ...lines: string[]) {
 }
 
 function read(names = ALL, env: Record<string, string> = {}) {
-  return membersOf(nodeSettings.parse({ members: names.map((name) => join(dir, name)).join(), data: '/data' }), env);
+  return loadMembers(nodeSettings.parse({ members: names.map((name) => join(dir, name)).join(), data: '/data' }), env);
 }
 
 /** A setting of each member, by role. */

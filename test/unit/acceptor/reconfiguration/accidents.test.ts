@@ -3,7 +3,7 @@ import { describe, expect, test } from '@jest/globals';
 import { messageOf } from '../../../../shared/base/errors.ts';
 import {
   dumpJournal,
-  isSpoiledReserve,
+  isDamagedUnusedJournal,
   journalsOn,
   partOf,
   readConfigurations,
@@ -121,7 +121,7 @@ describe('a damaged journal of the second configuration', () => {
     disk.put(NAME, new Uint8Array(7));
     await expect(cluster.start(3, disk)).rejects.toThrow(`the journal is refused: ${NAME} at byte 0`);
     // Its roster keeps it from being deleted even if the list of journals is an old copy.
-    expect(await isSpoiledReserve(disk, { ...(await readConfigurations(disk)), journals: [] }, 2)).toBe(false);
+    expect(await isDamagedUnusedJournal(disk, { ...(await readConfigurations(disk)), journals: [] }, 2)).toBe(false);
   });
 
   test('is not confused with a sound one whose roster and place in the list are both lost', async () => {
@@ -130,7 +130,7 @@ describe('a damaged journal of the second configuration', () => {
     await cluster.complete(await cluster.change({ add: await cluster.newcomers(4) }));
     const disk = cluster.stop(3);
     disk.drop('configuration-2.roster');
-    expect(await isSpoiledReserve(disk, { ...(await readConfigurations(disk)), journals: [] }, 2)).toBe(false);
+    expect(await isDamagedUnusedJournal(disk, { ...(await readConfigurations(disk)), journals: [] }, 2)).toBe(false);
   });
 
   test('is kept for one readable entry, even if its roster and its place in the list are both lost', async () => {
@@ -147,7 +147,7 @@ describe('a damaged journal of the second configuration', () => {
     const sound = disk.bytesOf(NAME).slice();
     const isSpoiledByDamageAt = (offset: number): Promise<boolean> => {
       disk.put(NAME, sound.with(offset, sound[offset]! ^ 1));
-      return isSpoiledReserve(disk, unlisted, 2);
+      return isDamagedUnusedJournal(disk, unlisted, 2);
     };
     expect(await isSpoiledByDamageAt(offsets[1]!)).toBe(false);
     // Negative control: with no entry before the damage, nothing shows that it was used.

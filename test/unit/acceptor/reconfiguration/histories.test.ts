@@ -1,7 +1,7 @@
 // Goal: the histories that break simpler forms of R17 end well. Method: each is played on the shipped classes, and again as a negative
 // control without the rule that prevents it. Where a history cannot arise at all, the test shows why. C1, C2 and C3 follow one another.
 import { afterEach, describe, expect, jest, test } from '@jest/globals';
-import { Sources, tombstonesIn } from '../../../../services/acceptor/reconfiguration/sources.ts';
+import { Sources, unpackTombstones } from '../../../../services/acceptor/reconfiguration/sources.ts';
 import type { Peer } from '../../../../shared/reconfiguration/peer.ts';
 import { Acceptor } from '../../../../shared/paxos/acceptor/acceptor.ts';
 import type { AcceptorEffect, AcceptorEvent } from '../../../../shared/paxos/acceptor/acceptor.ts';
@@ -486,7 +486,7 @@ describe('a disk that went back to before a change', () => {
 
   test('acceptors neither promise nor vote while a learner names a later configuration', async () => {
     const { cluster, hello } = await inThePast();
-    for (const id of [1, 3]) cluster.own(id).heardLearner(hello);
+    for (const id of [1, 3]) cluster.own(id).onLearnerAhead(hello);
     expect(await cluster.find([1, 3])).toBeUndefined();
     expect(cluster.own(1).silentBecause).toMatch(/learner 1 is in configuration 2, and this acceptor in 1/);
   });
@@ -499,7 +499,7 @@ describe('a disk that went back to before a change', () => {
   test('the pause ends when an acceptor tells of the change', async () => {
     const { cluster, hello, second } = await inThePast();
     cluster.stop(3);
-    cluster.own(1).heardLearner(hello);
+    cluster.own(1).onLearnerAhead(hello);
     await cluster.start(2, second);
     await cluster.until(() => cluster.own(1).standing.number === 2, 3_000);
     expect(cluster.own(1).silentBecause ?? '').not.toMatch(/learner 1/);
@@ -517,34 +517,34 @@ describe('a disk that went back to before a change', () => {
 
   test('an acceptor that has voted for that configuration learns that it is chosen, and the cluster goes on', async () => {
     const { cluster, hello } = await toldToLearnerAlone();
-    for (const id of [2, 3]) cluster.own(id).heardLearner(hello);
+    for (const id of [2, 3]) cluster.own(id).onLearnerAhead(hello);
     await cluster.until(() => [2, 3, 4].every((id) => cluster.own(id).standing.isComplete), 5_000);
     for (const id of [2, 3, 4]) expect(cluster.own(id).standing).toMatchObject({ number: 2, speaks: true });
   });
 
   test('one that has not voted for it gets it from one that has, which the learner does not reach', async () => {
     const { cluster, hello } = await toldToLearnerAlone();
-    cluster.own(3).heardLearner(hello);
+    cluster.own(3).onLearnerAhead(hello);
     await cluster.until(() => [2, 3, 4].every((id) => cluster.own(id).standing.isComplete), 5_000);
     for (const id of [2, 3, 4]) expect(cluster.own(id).standing).toMatchObject({ number: 2, speaks: true });
   });
 
   test('a vote of another acceptor for another successor does not end the pause', async () => {
     const { cluster, hello } = await toldToLearnerAlone();
-    cluster.own(3).heardLearner({ ...hello, configuration: '0123456789abcdef' });
+    cluster.own(3).onLearnerAhead({ ...hello, configuration: '0123456789abcdef' });
     await cluster.run(3_000);
     expect(cluster.own(3).standing).toMatchObject({ number: 1, speaks: false });
   });
 
   test('one that has voted for another successor only pauses', async () => {
     const { cluster, hello } = await toldToLearnerAlone();
-    cluster.own(2).heardLearner({ ...hello, configuration: '0123456789abcdef' });
+    cluster.own(2).onLearnerAhead({ ...hello, configuration: '0123456789abcdef' });
     expect(cluster.own(2).standing).toMatchObject({ number: 1, speaks: false });
   });
 
   test('a learner that has gone no longer pauses anybody', async () => {
     const { cluster, hello } = await inThePast();
-    cluster.own(3).heardLearner(hello);
+    cluster.own(3).onLearnerAhead(hello);
     expect([1, 3].map((id) => cluster.own(id).standing.speaks)).toEqual([true, false]);
     await cluster.run(10_000);
     expect(await cluster.find([1, 3])).toBe('-');
@@ -569,7 +569,7 @@ test('the tombstones that sources name take 16 bytes each', async () => {
   });
   const { tombstones } = await sources.list();
   expect(tombstones.map(({ byteLength }) => byteLength)).toEqual([16_000, 16, 16_000, 16]);
-  expect(tombstones.flatMap(tombstonesIn)).toEqual([...names, ...names]);
+  expect(tombstones.flatMap(unpackTombstones)).toEqual([...names, ...names]);
 });
 
 describe('an acceptor that is slow to name all its logs', () => {

@@ -67,7 +67,7 @@ export function addressOf({ name, service, port }: Pods, id: number): string {
 export function nextStep(pods: Pods, { present }: View): Step | undefined {
   if (pods.replicas === 0) return undefined;
   const ids = idsOf(present);
-  const remove = leaving(pods, present);
+  const remove = surplusMembers(pods, present);
   // Remove first, without waiting to add: terminating pods cannot wait long, and a new pod may never be scheduled.
   if (remove.length > 0 && ids.length - remove.length >= ACCEPTORS_MIN) return { add: [], remove };
   const add = Array.from({ length: wanted(pods) }, (_, at) => at + 1).filter((id) => !ids.includes(id));
@@ -92,7 +92,8 @@ export function mayStop(id: number, pods: Pods, view: View, { stopping, adding }
   const isStandby = named.every(({ disk }) => own !== undefined && own.disk !== disk);
   if (isStandby) return { kind: 'go' };
   if (!hasQuorum(view)) return { kind: 'unknown', why: `no quorum of configuration ${present.number} answers` };
-  if (leaving(pods, present).includes(id)) return { kind: 'stay', why: 'it is to be removed, and is still a member' };
+  if (surplusMembers(pods, present).includes(id))
+    return { kind: 'stay', why: 'it is to be removed, and is still a member' };
   const unsettled = standings.find(
     ({ acceptor, isComplete }) => acceptor !== id && !isComplete && idsOf(present).includes(acceptor),
   );
@@ -138,10 +139,10 @@ export function whyKeepClaims(pods: Pods, view: View, stranded: readonly Configu
   // Require all other members to be healthy. This limits deletions to one at a time, even across a restart of the
   // scaler: a member whose claim was deleted is no longer stranded, and is not healthy until it is replaced and has all
   // logs.
-  const isWell = ({ disk }: ConfigurationMember): boolean =>
+  const isHealthy = ({ disk }: ConfigurationMember): boolean =>
     standings.some((each) => each.disk === disk && each.number === present.number && each.isComplete && each.speaks);
-  const unwell = present.members.find((member) => !isWell(member) && !stranded.includes(member));
-  if (unwell !== undefined) return `acceptor ${unwell.acceptor} is down, a standby, or still copies logs`;
+  const unhealthy = present.members.find((member) => !isHealthy(member) && !stranded.includes(member));
+  if (unhealthy !== undefined) return `acceptor ${unhealthy.acceptor} is down, a standby, or still copies logs`;
   return hasQuorum(view) ? undefined : 'the others are no quorum';
 }
 
@@ -169,7 +170,7 @@ function wanted({ replicas }: Pods): number {
 }
 
 /** Returns the members whose ordinals exceed the desired number of replicas. */
-function leaving(pods: Pods, { members }: Configuration): number[] {
+function surplusMembers(pods: Pods, { members }: Configuration): number[] {
   const own = members.filter((member) => isPodOf(pods, member));
   return idsOf({ members: own }).filter((id) => id > wanted(pods));
 }

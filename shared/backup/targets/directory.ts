@@ -17,8 +17,8 @@ const READ_BYTES = 1024 * 1024;
  */
 const STATS_AT_ONCE = 64;
 
-export function folderTarget(path: string): Target {
-  const folder = resolve(path);
+export function directoryTarget(path: string): Target {
+  const directory = resolve(path);
   let prepared: Promise<void> | undefined;
 
   /**
@@ -27,23 +27,24 @@ export function folderTarget(path: string): Target {
    */
   const failure = (what: string, error: unknown): unknown =>
     typeof error === 'object' && error !== null && 'syscall' in error
-      ? directoryError(`cannot ${what}`, error, folder)
+      ? directoryError(`cannot ${what}`, error, directory)
       : error;
 
   /** Creates the directory, and removes the temporary files that a crash has left. */
   async function prepare(): Promise<void> {
-    for (const made of makeDirectory(folder)) syncDirectory(dirname(made));
-    for (const name of await readdir(folder)) if (name.startsWith(DRAFT)) await rm(join(folder, name), { force: true });
+    for (const made of makeDirectory(directory)) syncDirectory(dirname(made));
+    for (const name of await readdir(directory))
+      if (name.startsWith(DRAFT)) await rm(join(directory, name), { force: true });
   }
 
-  async function fileOf(name: string): Promise<StoredFile[]> {
+  async function statFile(name: string): Promise<StoredFile[]> {
     // Tolerate a missing file, because retention may delete it while another process is listing.
-    const found = await unlessMissing(stat(join(folder, name)));
+    const found = await unlessMissing(stat(join(directory, name)));
     return found?.isFile() === true ? [{ name, bytes: found.size }] : [];
   }
 
   return {
-    where: folder,
+    where: directory,
 
     async put(name: string, content: Content): Promise<void> {
       try {
@@ -51,14 +52,14 @@ export function folderTarget(path: string): Target {
           prepared = undefined;
           throw error;
         }));
-        await replaceFileWith(join(folder, name), (file) => writeFile(file, content), join(folder, DRAFT + name));
+        await replaceFileWith(join(directory, name), (file) => writeFile(file, content), join(directory, DRAFT + name));
       } catch (error) {
-        throw failure(`write ${join(folder, name)}`, error);
+        throw failure(`write ${join(directory, name)}`, error);
       }
     },
 
     async *get(name: string): AsyncIterable<Uint8Array> {
-      const file = join(folder, name);
+      const file = join(directory, name);
       try {
         yield* createReadStream(file, { highWaterMark: READ_BYTES }) as AsyncIterable<Uint8Array>;
       } catch (error) {
@@ -68,30 +69,30 @@ export function folderTarget(path: string): Target {
 
     async has(name: string): Promise<boolean> {
       try {
-        return (await fileOf(name)).length > 0;
+        return (await statFile(name)).length > 0;
       } catch (error) {
-        throw failure(`look for ${join(folder, name)}`, error);
+        throw failure(`look for ${join(directory, name)}`, error);
       }
     },
 
     async list(): Promise<StoredFile[]> {
       try {
-        const all = (await unlessMissing(readdir(folder))) ?? [];
+        const all = (await unlessMissing(readdir(directory))) ?? [];
         const names = all.filter((name) => !name.startsWith('.') && !isSystemFile(name)).sort();
         const files: StoredFile[] = [];
         for (let at = 0; at < names.length; at += STATS_AT_ONCE)
-          files.push(...(await Promise.all(names.slice(at, at + STATS_AT_ONCE).map(fileOf))).flat());
+          files.push(...(await Promise.all(names.slice(at, at + STATS_AT_ONCE).map(statFile))).flat());
         return files;
       } catch (error) {
-        throw failure(`list ${folder}`, error);
+        throw failure(`list ${directory}`, error);
       }
     },
 
     async remove(name: string): Promise<void> {
       try {
-        await rm(join(folder, name), { force: true });
+        await rm(join(directory, name), { force: true });
       } catch (error) {
-        throw failure(`remove ${join(folder, name)}`, error);
+        throw failure(`remove ${join(directory, name)}`, error);
       }
     },
 

@@ -9,8 +9,8 @@ import type { Log } from '../../shared/base/log.ts';
 import type { Api } from '../../shared/process/kubernetes.ts';
 import { deleteStranded, readStranded } from './kubernetes.ts';
 import type { Stranded } from './kubernetes.ts';
-import { isPodOf, unreachableIn, whyKeepClaims } from './order.ts';
-import type { Pods, Step, View } from './order.ts';
+import { isPodOf, unreachableIn, whyKeepClaims } from './decisions.ts';
+import type { Pods, Step, View } from './decisions.ts';
 
 export interface GonePorts {
   readonly api: Api;
