@@ -1,8 +1,9 @@
 /**
- * Changes of the configuration (R17). An operator adds and removes acceptors and sets other quorum systems, whatever else is hurt. Disks are
- * lost, and then nobody acts: the acceptors replace them (`replace.after`).
+ * Reconfiguration faults (R17). An operator adds and removes acceptors and changes the quorum system while other faults
+ * go on. Disks are also lost, and the acceptors must replace them without an operator (`replace.after`).
  *
- * No more is lost than the quorums survive: one disk at a time, and every system that the operator asks for does without any one acceptor.
+ * Losses stay within what the quorums tolerate: one disk is lost at a time, and every requested quorum system survives
+ * the loss of any one acceptor.
  */
 import { readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
@@ -27,15 +28,15 @@ import type { Fault, FaultKind, Ground } from './fault.ts';
 export const CHANGE = 'change';
 export const LOST_DISK = 'lost disk';
 
-/** Acceptors that run, members or not, unless the cluster begins with as many. */
+/** Spares are started until at least this many acceptors run. */
 const RUNNING_MIN = 5;
 const ANSWER_MS = 3_000;
-/** An operator tries for this long, and then breaks off at whatever step. */
+/** Milliseconds for which the operator retries a change before abandoning it, at whatever step it is. */
 const OPERATOR_MS = 15_000;
-/** How long a disk that is to be lost waits until the last change is over. */
+/** Milliseconds to wait for the previous reconfiguration to finish before a disk is destroyed. */
 const SETTLE_MS = 5_000;
 const AGAIN_MS = 250;
-/** Faults explain every other refusal. */
+/** Error codes that count as violations. Any other refusal of a change can be caused by the injected faults. */
 const UNEXPECTED: readonly string[] = [
   'INTERNAL',
   'DATA_LOSS',
@@ -46,7 +47,7 @@ const UNEXPECTED: readonly string[] = [
 
 export class Changes {
   readonly #ground: Ground;
-  /** The newest that an acceptor has named. */
+  /** The newest configuration that any acceptor has reported. */
   #present: Configuration | undefined;
 
   constructor(ground: Ground) {
@@ -58,13 +59,13 @@ export class Changes {
     return this.#present?.number ?? 1;
   }
 
-  /** The processes that are no spares. */
+  /** All processes except the acceptors that are not in the current configuration. */
   get members(): Member[] {
     const ids = this.#present === undefined ? undefined : idsOf(this.#present);
     return this.#ground.crew.members.filter(({ role, id }) => role !== 'acceptor' || (ids?.includes(id) ?? true));
   }
 
-  /** Starts spares for the operator to add. */
+  /** Starts spare acceptors, and returns the fault kind in which an operator changes the configuration. */
   async operator(): Promise<FaultKind> {
     const { crew, signal } = this.#ground;
     const first = crew.of('acceptor').length;
@@ -74,13 +75,19 @@ export class Changes {
     return { name: CHANGE, weight: 1, draw: (random) => this.#change(this.#wish(new Prng(random.below(2 ** 30)))) };
   }
 
-  /** One of the faults of processes, so that no other one hits the acceptor before it has made its new disk. */
+  /**
+   * Returns the lost-disk fault. It runs in the same sequence as the process faults, so that none of those hits the
+   * acceptor before it has initialized its new disk.
+   */
   lostDisks(): FaultKind {
     const draw = (random: Prng): Fault => this.#lostDisk(random.pick(this.members.filter(isAcceptor)));
     return { name: LOST_DISK, weight: 4, draw };
   }
 
-  /** Once all faults are undone: every member becomes complete with nobody's help, and deletes its closed journals. */
+  /**
+   * Checks, after all faults are undone, that every member finishes the last reconfiguration by itself and deletes its
+   * closed journals.
+   */
   async finish(): Promise<void> {
     const { signal, violation } = this.#ground;
     let left: string[] = [];
@@ -107,7 +114,7 @@ export class Changes {
     return new Acceptors({ addresses: cluster.addresses('acceptor'), tls, timeoutMs: ANSWER_MS, signal });
   }
 
-  /** Undefined if no acceptor answers. */
+  /** Asks the acceptors for the current configuration and its progress. Returns undefined if none answers. */
   async #look(): Promise<View | undefined> {
     try {
       const view = await this.#acceptors().look();
@@ -156,7 +163,7 @@ export class Changes {
       text: `an operator ${[...steps, `sets ${String(wish.quorum)}`].join(', ')}`,
       members: named.length > 0 ? named : this.members.filter(isAcceptor),
       begin: async () => {
-        // Not `AbortSignal.timeout`: inside `any`, it may be collected and never fire.
+        // Avoid `AbortSignal.timeout`: inside `AbortSignal.any`, it may be garbage collected and never fire.
         const late = new AbortController();
         void pause(OPERATOR_MS, signal).then(() => late.abort());
         const over = late.signal;
@@ -164,7 +171,7 @@ export class Changes {
         while (!tried.isOver && !over.aborted) {
           await pause(AGAIN_MS, over);
           const next = await this.#try(wish, over);
-          // The last try only says that it was broken off.
+          // Keep the previous error if the deadline aborted this attempt, whose error would say only that.
           if (next.isOver || !(over.aborted as boolean)) tried = next;
         }
         return tried.isOver ? tried.note : `broken off: ${tried.note}`;
@@ -177,7 +184,8 @@ export class Changes {
     const acceptors = this.#acceptors(signal);
     try {
       const plan = await acceptors.plan(wish);
-      // A change that was broken off may have been chosen since the wish was drawn.
+      // An abandoned earlier change may have been chosen since this one was drawn. Skip this one if the result could
+      // not survive a lost acceptor.
       if ('successor' in plan && !survivesAny(quorumOf(plan.successor)))
         return { isOver: true, note: 'not made: another change came first' };
       const chosen = 'successor' in plan ? await acceptors.change(plan) : plan;
@@ -211,7 +219,7 @@ export class Changes {
         if (position < 0) return 'left alone: it is no member';
         if (!survives(quorumOf(view.present), position)) return 'left alone: the quorums need it';
         await crew.end([member], 'SIGKILL');
-        // The folder may be a file system of its own.
+        // Empty the directory instead of removing it, because it may be a mount point.
         for (const name of readdirSync(folder)) rmSync(join(folder, name), { recursive: true });
         await crew.back([member]);
         const hasDisk = async (): Promise<true | undefined> => (await this.#answers(member)) || undefined;
@@ -223,7 +231,7 @@ export class Changes {
     };
   }
 
-  /** Whether it has read its folder. */
+  /** Whether the acceptor answers on /readyz and has finished reading its data directory. */
   #answers(member: Member): Promise<boolean> {
     return this.#ground.crew.page(member, '/readyz', ANSWER_MS).then(
       ({ body }) => !body.includes('is being read'),
@@ -236,7 +244,7 @@ function isAcceptor({ role }: Member): boolean {
   return role === 'acceptor';
 }
 
-/** What keeps the newest configuration from being whole, as sentences. */
+/** Returns the reasons why the latest reconfiguration is unfinished; empty if it is finished. */
 function unsettled(view: View | undefined): string[] {
   if (view === undefined) return ['no acceptor answers'];
   const number = view.present.number;
@@ -256,7 +264,7 @@ function survivesAny(quorum: QuorumSystem): boolean {
   return Array.from({ length: quorum.size }, (_, position) => survives(quorum, position)).every(Boolean);
 }
 
-/** Settings for these acceptors, in their canonical form. Each survives the loss of any one. */
+/** Returns quorum settings for these acceptors, in canonical form, that survive the loss of any one of them. */
 export function systemsFor(ids: readonly number[]): string[] {
   const size = ids.length;
   if (size < ACCEPTORS_MIN || size > ACCEPTORS_MAX) return [];

@@ -1,6 +1,7 @@
 /**
- * The processes of a run: a cluster of its own, whose members are hurt and brought back here alone. A member that ends when nobody
- * hurt it is a violation: no fault of another may end a process.
+ * The processes of a chaos run: a private cluster whose members are killed and restarted only through this class. A
+ * member that exits without being the target of a fault is a violation, because no fault in one process may end
+ * another.
  */
 import { once } from 'node:events';
 import { cpSync, existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
@@ -17,29 +18,35 @@ import type { Cluster, Member, Role, Shape } from '../../services/local/cluster.
 export type { Member, Role, Shape } from '../../services/local/cluster.ts';
 
 /**
- * How long a run waits for what must come, and for one answer meanwhile. They only end a run that hangs: a machine that is merely slow must
- * not make a violation.
+ * The timeouts for something that must eventually happen, and for a single response. They are generous because they
+ * only serve to end a run that hangs: a slow machine must not cause a violation.
  */
 export const PATIENCE_MS = 120_000;
 export const ANSWER_MS_MAX = 30_000;
 /** The file with which a fault fills an acceptor's disk. */
 export const BALLAST = 'ballast';
 const POLL_MS = 20;
-/** A member that ended so often by itself is not started again. */
+/** A member that has exited by itself this many times is not restarted again. */
 const ENDS_MAX = 3;
-/** A member that starts between the two files of a renewal ends with these words, as it should, and its supervisor starts it again. */
+/**
+ * The expected exit message of a member that starts while a renewal has replaced only its certificate or only its key.
+ * The member is then restarted.
+ */
 const BETWEEN_FILES = /^it ended with code 1: the key in .* does not fit the certificate/;
-/** An acceptor that was killed before it had marked its stamp cannot start while its disk is full. It is started until there is space. */
+/**
+ * The expected exit message of an acceptor that must rewrite its identity file after a kill, while its disk is full. It
+ * is restarted until there is space.
+ */
 const NEEDS_SPACE = 'it ended with code 1: the disk is full, and this start must write identity.json';
 
-/** Who it is, as in `acceptor 2`. */
+/** Formats a member's name, such as `acceptor 2`. */
 export const nameOf = ({ role, id }: Pick<Member, 'role' | 'id'>): string => `${role} ${id}`;
 
 export interface CrewOptions {
   readonly shape: Shape;
   readonly tls: boolean;
   readonly roleArguments: Readonly<Partial<Record<Role, readonly string[]>>>;
-  /** A member ended and nobody had hurt it; the sentence holds the end of its log. */
+  /** Called when a member exits without being the target of a fault. The message includes the end of its log. */
   readonly onUnexpectedEnd: (sentence: string) => void;
   readonly signal: AbortSignal;
 }
@@ -48,7 +55,7 @@ export class Crew {
   readonly cluster: Cluster;
   readonly #folder: string;
   readonly #options: CrewOptions;
-  /** Members that may end, and how often that is allowed now. */
+  /** By member name: the number of active faults that allow the member to exit. */
   readonly #hurt = new Map<string, number>();
   readonly #onStop: (() => void)[] = [];
   readonly #ends = new Map<string, number>();
@@ -94,29 +101,30 @@ export class Crew {
     return this.cluster.pid(role, id);
   }
 
-  /** What undoes a fault that a run left behind when it was given up. */
+  /** Registers a cleanup that runs when the cluster is stopped, also if the run is aborted. */
   onStop(undo: () => void): void {
     this.#onStop.push(undo);
   }
 
-  /** From here on a member may end, until the returned function is called. */
+  /** Allows a member to exit without a violation, until the returned function is called. */
   mayEnd(member: Member): () => void {
     const name = nameOf(member);
     this.#hurt.set(name, (this.#hurt.get(name) ?? 0) + 1);
     return () => this.#hurt.set(name, (this.#hurt.get(name) ?? 1) - 1);
   }
 
-  /** Ends members with a signal and waits until they are gone. Those that do not run are left as they are. */
+  /** Sends members a signal and waits until they have exited. Members that are not running are skipped. */
   async end(members: readonly Member[], signal: NodeJS.Signals): Promise<void> {
     const allowed = members.map((member) => this.mayEnd(member));
     for (const { role, id } of members) this.cluster.kill(role, id, signal);
     await Promise.all(members.map(({ role, id }) => this.cluster.ended(role, id)));
-    // The watch of each member is told in the same turn as this function.
+    // Let `#watch` see each exit while it is still allowed; it is notified in the same event-loop turn as this
+    // function.
     await new Promise((resolve) => setImmediate(resolve));
     for (const done of allowed) done();
   }
 
-  /** Starts those of the members that do not run. It does not wait until they are ready. */
+  /** Restarts those of the members that are not running, without waiting until they are ready. */
   async back(members: readonly Member[]): Promise<void> {
     const down = members.filter((member) => this.pid(member) === undefined);
     await Promise.all(down.map(({ role, id }) => this.cluster.restart(role, id)));
@@ -132,17 +140,17 @@ export class Crew {
     this.cluster.kill(member.role, member.id, signal);
   }
 
-  /** All that a member has printed. */
+  /** Returns a member's whole log. */
   log({ role, id }: Member): string {
     return readFileSync(join(this.#folder, 'data', 'logs', `${role}-${id}.log`), 'utf8');
   }
 
-  /** The last lines of a member's log, in one. */
+  /** Returns the last lines of a member's log, joined into one line. */
   lastWords(member: Member, lines = 5): string {
     return this.log(member).trimEnd().split('\n').slice(-lines).join(' ⏎ ').slice(-1_500);
   }
 
-  /** Reads a page of a member, such as `/metrics`. Rejects where it does not answer in time. */
+  /** Requests one of a member's HTTP endpoints, such as `/metrics`. Rejects after `msMax` without an answer. */
   async page(
     { http }: Member,
     path: string,
@@ -154,27 +162,27 @@ export class Crew {
       tls === undefined
         ? get(`http://${http}${path}`, options)
         : getSecurely(`https://${http}${path}`, { ...options, ...pemOf(tls) });
-    // It may still fail after its answer has begun; the reader of the body hears of that.
+    // Ignore errors on the request after the response has begun: reading the body reports them.
     request.on('error', () => undefined);
     const [response] = (await once(request, 'response')) as [IncomingMessage];
     return { isOk: response.statusCode === 200, body: await text(response) };
   }
 
-  /** A folder of this run, gone with it. */
+  /** Returns a path inside the run's temporary directory, which is removed when the run ends. */
   folder(name: string): string {
     return join(this.#folder, name);
   }
 
-  /** Copies what all members printed. */
+  /** Copies the logs of all members to the directory `to`. */
   keepLogs(to: string): void {
     cpSync(join(this.#folder, 'data', 'logs'), to, { recursive: true });
   }
 
-  /** Stops all and leaves nothing behind. */
+  /** Stops all members and removes the run's temporary directory. */
   async stop(): Promise<void> {
     if (this.#stopping) return;
     this.#stopping = true;
-    // A process that is stopped hears nothing else.
+    // Resume paused processes first, because they cannot handle a shutdown signal while stopped.
     for (const member of this.members) this.signal(member, 'SIGCONT');
     await this.cluster.stop();
     for (const undo of this.#onStop.reverse()) undo();
@@ -200,12 +208,12 @@ export class Crew {
   }
 }
 
-/** What the files of an operator hold now, for Node's own clients. */
+/** Reads the current contents of the TLS files, as options for Node's own TLS and HTTPS clients. */
 export function pemOf(files: TlsFiles = {}): { ca?: Buffer; cert?: Buffer; key?: Buffer } {
   return Object.fromEntries(Object.entries(files).map(([name, file]) => [name, readFileSync(file as string)]));
 }
 
-/** Waits until a condition gives something; undefined when it does not within the time, or when the run is given up. */
+/** Polls `condition` until it returns a value. Returns undefined after `msMax`, or when the run is aborted. */
 export async function within<T>(
   msMax: number,
   signal: AbortSignal,
@@ -218,7 +226,7 @@ export async function within<T>(
   }
 }
 
-/** Lets time pass; ends early, without an error, when the signal comes. */
+/** Waits for `ms`, or resolves early when the signal is aborted. */
 export function pause(ms: number, signal: AbortSignal): Promise<void> {
   return new Promise((resolve) => {
     const done = (): void => {

@@ -1,6 +1,6 @@
 /**
- * Faults of disks, one acceptor's at a time: a sync that fails once, after which its process must end, and a file system without
- * space, which must refuse work and recover. Both need programs and rights that not every machine has.
+ * Disk faults, on one acceptor at a time. After a failed sync, the process must exit. With a full file system, it must
+ * refuse work and later recover. These faults need strace and the right to mount, and are skipped without them.
  */
 import { execFileSync, spawn } from 'node:child_process';
 import {
@@ -20,20 +20,27 @@ import { ANSWER_MS_MAX, BALLAST, nameOf, PATIENCE_MS, within } from './crew.ts';
 import type { Crew, Member } from './crew.ts';
 import type { Fault, FaultKind, Ground, Skipped } from './fault.ts';
 
-/** How long a sync is waited for. It is no violation if none comes. */
+/** Milliseconds to wait for the sync that is to fail. It is not a violation if none happens. */
 const SYNC_MS_MAX = 10_000;
-/** Room for a few segments of 16 MiB each, in two journals: during a change, an acceptor has the closed one, too. */
+/**
+ * Size of the small file system. It must hold two journals of several 16 MiB segments, because during a reconfiguration
+ * an acceptor also keeps the closed journal.
+ */
 const TMPFS = '384m';
 const MIB = 1024 * 1024;
-/** The limit of every journal, with its reserve less than the small file system has. */
+/**
+ * The size limit of every journal. Together with the journal's reserve it is below the size of the small file system.
+ */
 export const JOURNAL_MIB = 96;
-/** Values of this size, a few at a time, fill segments until the acceptor needs a next one and finds no space for it. */
+/**
+ * Values of this size are proposed, a few at a time, until the acceptor needs a new segment and finds no space for it.
+ */
 const LARGE_BYTES = MIB;
 const LARGE_AT_ONCE = 4;
 const LARGE_MAX = 48;
 const LARGE_MS_MAX = 20_000;
 
-/** Whether a program runs here. */
+/** Tries to run a program. Returns undefined if it succeeds, otherwise the error message. */
 function works(command: string, args: readonly string[]): string | undefined {
   try {
     execFileSync(command, args, { stdio: ['ignore', 'ignore', 'pipe'], timeout: 10_000 });
@@ -52,7 +59,7 @@ export function syncErrors(ground: Ground): FaultKind | Skipped {
   return { name, weight: 2, draw };
 }
 
-/** R4: the process whose sync failed ends at once, and a new one finds in the journal what it may believe. */
+/** R4: makes one fdatasync fail. The acceptor must exit at once, and its restart must recover the journal. */
 function syncError(ground: Ground, member: Member, nth: number): Fault {
   const { crew, signal } = ground;
   let allowed = (): void => undefined;
@@ -76,11 +83,13 @@ function syncError(ground: Ground, member: Member, nth: number): Fault {
         isGone() ?? (existsSync(out) && readFileSync(out, 'utf8').includes('INJECTED') ? true : undefined);
       await within(SYNC_MS_MAX, signal, isHit);
       strace.kill('SIGTERM');
-      // It can wait for ever to detach from a process that is ending, and keeps that process from being reaped meanwhile.
+      // strace can hang while detaching from an exiting process, which also keeps that process from being reaped, so
+      // kill it after a while.
       const late = setTimeout(() => strace.kill('SIGKILL'), SYNC_MS_MAX);
       await gone;
       clearTimeout(late);
-      // Only now: the sync may have come after the wait, while strace still ran.
+      // Check only after strace has exited, because the sync may have failed between the end of the wait and strace
+      // detaching.
       const hit = isHit();
       const ended = hit === true && (await within(PATIENCE_MS, signal, isGone)) === true;
       if (hit === true && !ended && !signal.aborted)
@@ -95,7 +104,10 @@ function syncError(ground: Ground, member: Member, nth: number): Fault {
   };
 }
 
-/** Moves one acceptor's folder to a small file system of its own. The acceptor stops for that, in order. */
+/**
+ * Prepares the full-disk fault: stops one acceptor gracefully, moves its data directory to a small tmpfs, and restarts
+ * it.
+ */
 export async function fullDisks(ground: Ground): Promise<FaultKind | Skipped> {
   const { crew } = ground;
   const name = 'full disk';
@@ -110,7 +122,7 @@ export async function fullDisks(ground: Ground): Promise<FaultKind | Skipped> {
   renameSync(folder, `${folder}.moved`);
   mkdirSync(folder, { mode: 0o700 });
   execFileSync('mount', ['-t', 'tmpfs', '-o', `size=${TMPFS},mode=700`, 'tmpfs', folder]);
-  // Lazy: a process that is still ending does not hold up the removal.
+  // Unmount lazily, so that a process that is still exiting does not block the cleanup.
   crew.onStop(() => execFileSync('umount', ['-l', folder]));
   cpSync(`${folder}.moved`, folder, { recursive: true, filter: (path) => !path.endsWith('.sock') });
   await crew.back([member]);
@@ -118,7 +130,10 @@ export async function fullDisks(ground: Ground): Promise<FaultKind | Skipped> {
   return { name, weight: 1, draw: () => fullDisk(ground, member, join(folder, BALLAST)) };
 }
 
-/** R4: want of space for the next segment refuses work; with space again, work goes on in the same process. */
+/**
+ * R4: fills the disk. Without space for its next segment the acceptor must refuse work, and it must resume without a
+ * restart when space returns.
+ */
 function fullDisk({ crew, workload, signal, violation }: Ground, member: Member, ballast: string): Fault {
   let pid: number | undefined;
   return {
@@ -155,7 +170,7 @@ function fullDisk({ crew, workload, signal, violation }: Ground, member: Member,
   };
 }
 
-/** Writes until nothing more fits. */
+/** Writes to the file until the file system is full. */
 function fill(file: string): void {
   const bytes = Buffer.alloc(MIB);
   const fd = openSync(file, 'w');
@@ -173,7 +188,10 @@ function fill(file: string): void {
   }
 }
 
-/** Whether the acceptor takes new slots, or refuses them for another reason than its disk; undefined where it does not answer. */
+/**
+ * Returns false if the acceptor refuses new slots because its disk is full, true if it accepts them or has only reached
+ * its journal limit, and undefined if it does not answer.
+ */
 async function hasRoom(crew: Crew, member: Member): Promise<boolean | undefined> {
   try {
     const { body } = await crew.page(member, '/metrics', ANSWER_MS_MAX);

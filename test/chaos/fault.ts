@@ -1,43 +1,43 @@
-/** What a fault is to the run: something that begins, hurts members for a while, and is undone. */
+/** The interface of a chaos fault: it begins, affects some members for a while, and is undone. */
 import type { Prng } from '../support/prng.ts';
 import type { Crew, Member } from './crew.ts';
 import type { Workload } from './workload.ts';
 
-/** What faults may use. */
+/** The parts of a run that faults use. */
 export interface Ground {
   readonly crew: Crew;
   readonly workload: Workload;
-  /** Ends the waits of a run that is given up. */
+  /** Aborted when the run is cancelled, which ends all waits. */
   readonly signal: AbortSignal;
-  /** Tells that something is wrong with Synod. */
+  /** Reports a bug in Synod, which fails the run. */
   readonly violation: (sentence: string) => void;
 }
 
-/** A fault as it was drawn. */
+/** One fault, with its targets and parameters already drawn. */
 export interface Fault {
-  /** Short, such as `kill` or `pause`: one colour on the page. */
+  /** A short category such as `kill` or `pause`, which selects the colour on the HTML page. */
   readonly kind: string;
-  /** One line for a person. */
+  /** A one-line description for the report. */
   readonly text: string;
-  /** Whom it hurts. */
+  /** The members that the fault affects. */
   readonly members: readonly Member[];
-  /** Hurts them. What it resolves with says how it went, where that is more than that it happened. */
+  /** Injects the fault. May resolve with a note for the report, for example that the target was not running. */
   begin(): Promise<string | undefined>;
-  /** Undoes it; called once, also where the run is given up. Resolves with how that went, as `begin` does. */
+  /** Undoes the fault. Called exactly once, even if the run is aborted. May resolve with a note, like `begin`. */
   end(): Promise<string | undefined>;
 }
 
-/** A kind of fault, once it is known that this machine can do it. */
+/** A kind of fault that this machine can inject. */
 export interface FaultKind {
   readonly name: string;
-  /** How often it is drawn, beside others. */
+  /** The relative probability of drawing this kind. */
   readonly weight: number;
   draw(random: Prng): Fault;
-  /** Undone once, when the run is over. */
+  /** Cleans up once, at the end of the run. */
   close?(): Promise<void>;
 }
 
-/** Why this machine cannot do a kind of fault; the line is part of the report. */
+/** A kind of fault that this machine cannot inject, and the reason, which appears in the report. */
 export interface Skipped {
   readonly name: string;
   readonly why: string;

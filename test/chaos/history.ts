@@ -1,8 +1,14 @@
-/** What a run remembers: every operation as its client saw it, by the log or decree it was about, on one clock. */
+/**
+ * The history of a run: every operation as its client saw it, grouped by log, decree or counter, and timed with one
+ * clock.
+ */
 import type { Recorded } from '../linear/check.ts';
 import type { CounterOp, DecreeOp, LogOp } from '../linear/models.ts';
 
-/** How an operation ended: `none` had no effect and never will; of `unknown` nobody can tell. */
+/**
+ * How an operation ended. `none` means that it had no effect and never will; `unknown` means that it may have taken
+ * effect.
+ */
 export type Outcome = 'ok' | 'none' | 'unknown';
 
 export type OperationKind =
@@ -16,11 +22,11 @@ export interface Moment {
   readonly calledMs: number;
   readonly returnedMs: number;
   readonly outcome: Outcome;
-  /** The proposer that led, where an answer says so. */
+  /** The id of the leading proposer, if the response named one. */
   readonly leader: number | undefined;
 }
 
-/** A value that was refused with outcome none: it must never be seen. */
+/** A value that was refused with outcome `none`, so it must never appear in a log. */
 export interface Refused {
   readonly value: string;
   readonly message: string;
@@ -36,15 +42,15 @@ export interface DecreeHistory {
   readonly log: string;
   readonly operations: Recorded<DecreeOp>[];
   readonly refused: Refused[];
-  /** Answers that said whose value was chosen, and were wrong about it. */
+  /** Descriptions of responses whose `own` flag was wrong about whether the caller's value was chosen. */
   readonly wrongOwners: string[];
 }
 
 /** A log that is ended while others propose to it. */
 export interface RemovedLog {
-  /** When somebody was first told that it was ended; Infinity as long as nobody was. */
+  /** When the log's end was first acknowledged to a client; Infinity until then. */
   overMs: number;
-  /** When each proposal began that was acknowledged. */
+  /** The start time of each acknowledged proposal. */
   readonly chosenMs: number[];
 }
 
@@ -55,7 +61,7 @@ export class History {
   /** By the name of the counter. */
   readonly counters = new Map<string, Recorded<CounterOp>[]>();
   readonly removed = new Map<string, RemovedLog>();
-  /** Calls that ended in a way that no client should see, with the sentence. */
+  /** Descriptions of calls that failed with an error which no injected fault can explain. */
   readonly oddities: string[] = [];
   #ok = 0;
 

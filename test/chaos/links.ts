@@ -1,6 +1,7 @@
 /**
- * Faults between roles, at their message layer: links cut in both directions or one, sides that do not hear one another, messages lost
- * and late. Clients reach everybody all the time: a leader that is cut off goes on taking proposals that it cannot have chosen.
+ * Faults in the messages between members, injected through the members' own fault API: links cut in one or both
+ * directions, partitions, and lost or delayed messages. Clients can still reach every member, so an isolated leader
+ * keeps receiving proposals that it cannot get chosen.
  */
 import type { Prng } from '../support/prng.ts';
 import { SynodError } from '../../shared/base/errors.ts';
@@ -14,16 +15,19 @@ import { leaderOf } from './processes.ts';
 
 const ALL: FaultPeer = { role: undefined, id: undefined };
 const CUT = { kind: 'cut' } as const;
-/** One that cannot be reached to heal it is whole again after this, by itself. */
+/** Milliseconds after which a fault expires by itself, in case its member cannot be reached to heal it. */
 const FOR_MS = 20_000;
 const TIMEOUT_MS = 1_000;
-/** Each call has a connection of its own, and a handshake takes long where all members are at work on two cores. */
+/**
+ * The timeout with TLS is longer: each call opens a new connection, and a handshake is slow when all members share two
+ * cores.
+ */
 const TLS_TIMEOUT_MS = 3_000;
-/** Cuts of a link that flaps, and the most time for which it is cut, and whole, each time. */
+/** How many times a flapping link is cut, and the maximum length in milliseconds of each cut and each pause. */
 const FLAPS = 5;
 const FLAP_MS_MAX = 700;
 
-/** What one member is asked to do to its messages. */
+/** A fault to install at one member. */
 interface Order {
   readonly member: Member;
   readonly fault: Pick<NewFault, 'action' | 'peers' | 'direction'>;
@@ -73,7 +77,7 @@ function delay(random: Prng, messages: Messages): Fault {
   return messages('delay', `messages are ${action.ms} to ${action.ms + action.jitterMs} ms late`, action, random);
 }
 
-/** One proposer or learner does not reach one role; everybody else does. */
+/** Cuts one proposer or learner off from all members of one role. */
 function apart(crew: Crew, random: Prng, make: Make): Fault {
   const member = random.pick([...crew.of('proposer'), ...crew.of('learner')]);
   const role = random.pick(['acceptor', 'proposer', 'learner'] as const);
@@ -83,7 +87,7 @@ function apart(crew: Crew, random: Prng, make: Make): Fault {
   ]);
 }
 
-/** Two sides that do not hear one another; with a bridge, one member hears both. */
+/** Partitions the members into two sides. With `hasBridge`, one member can still reach both. */
 function halves(crew: Crew, random: Prng, hasBridge: boolean, make: Make): Fault {
   const bridge = hasBridge ? random.pick(crew.members) : undefined;
   const sides = crew.members
@@ -132,7 +136,7 @@ function linkFault({ crew }: Ground, kind: string, text: string, orders: readonl
   };
 }
 
-/** Gives the orders; returns how many were taken. One that does not run or sleeps takes none. */
+/** Installs the faults, and returns how many were accepted. A member that is down or paused accepts none. */
 async function order(crew: Crew, orders: readonly Order[]): Promise<number> {
   const taken = await Promise.all(
     orders.map(({ member, fault }) =>
@@ -147,7 +151,7 @@ async function healed(crew: Crew, members: readonly Member[]): Promise<string | 
   return left.length === 0 ? undefined : `${left.map(nameOf).join(', ')} could not be told to stop it`;
 }
 
-/** Undoes what the members do that can be reached; returns the others. At those it ends by itself, after a while. */
+/** Removes the faults at all reachable members, and returns the unreachable ones. Their faults expire after FOR_MS. */
 export async function heal(crew: Crew, members: readonly Member[], timeoutMs?: number): Promise<Member[]> {
   const healed = await Promise.all(
     members.map(async (member) =>

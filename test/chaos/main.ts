@@ -1,4 +1,4 @@
-/** `npm run chaos`. */
+/** The entry point of `npm run chaos`. The flags are described in options.ts. */
 import { execFileSync } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import { cpus } from 'node:os';
@@ -60,7 +60,9 @@ async function main(): Promise<number> {
   return isGood ? 0 : 1;
 }
 
-/** Who started this run in a network of its own may be killed; what it started must not stay. */
+/**
+ * Aborts the run when the parent process that created its network namespace dies, so that no cluster is left behind.
+ */
 function abortWithParent(abort: AbortController): void {
   const parent = process.ppid;
   setInterval(() => {
@@ -68,7 +70,7 @@ function abortWithParent(abort: AbortController): void {
   }, 200).unref();
 }
 
-/** Everything that the run was judged by. */
+/** Writes all the data that the checks used to a JSON file. */
 function writeHistory(file: string, { history, store, copies }: Run): void {
   const { logs, decrees, counters } = history;
   const all = {
@@ -127,7 +129,7 @@ function commit(): string | null {
   try {
     return execFileSync('git', ['rev-parse', 'HEAD'], { encoding: 'utf8', stdio: ['ignore', 'pipe', 'ignore'] }).trim();
   } catch {
-    // A copy without history has no commit to name.
+    // This is not a git checkout, or git is not installed.
     return null;
   }
 }

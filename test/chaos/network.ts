@@ -1,7 +1,6 @@
 /**
- * Faults of the network itself: packets that vanish or are refused, by iptables, where this machine lets a run have a network of its own. The
- * whole run is then started again in new namespaces, one of networks and one of mounts, which are gone with its last process and
- * whatever it left in them.
+ * Packet-level network faults: iptables drops or rejects packets. If the machine allows it, the whole run restarts
+ * itself in new network and mount namespaces, so that its rules and mounts disappear with its last process.
  */
 import { execFileSync, spawn } from 'node:child_process';
 import type { Prng } from '../support/prng.ts';
@@ -10,7 +9,7 @@ import { nameOf } from './crew.ts';
 import type { Member } from './crew.ts';
 import type { Fault, FaultKind, Ground, Skipped } from './fault.ts';
 
-/** Set where the run has a network of its own. */
+/** The environment variable that is set when the run is inside its own namespaces. */
 const MARK = 'SYNOD_CHAOS_NAMESPACE';
 const UNSHARE = ['--net', '--mount', '--', 'sh', '-c'];
 const TRIAL =
@@ -19,7 +18,7 @@ const TRIAL =
 
 export const hasOwnNetwork = (): boolean => process.env[MARK] === '1';
 
-/** Why this machine gives a run no network of its own; undefined where it does. */
+/** Returns why this machine cannot give the run a network namespace with iptables, or undefined if it can. */
 export function whyNoOwnNetwork(): string | undefined {
   try {
     execFileSync('unshare', [...UNSHARE, TRIAL], { stdio: ['ignore', 'ignore', 'pipe'], timeout: 10_000 });
@@ -29,7 +28,7 @@ export function whyNoOwnNetwork(): string | undefined {
   }
 }
 
-/** Runs this very command in a network of its own; resolves to its exit code. */
+/** Reruns the current command in new namespaces, and resolves to its exit code. */
 export function inOwnNetwork(): Promise<number> {
   const command = [process.execPath, ...process.execArgv, ...process.argv.slice(1)];
   const child = spawn('unshare', [...UNSHARE, 'ip link set lo up && exec "$@"', 'sh', ...command], {
@@ -59,7 +58,10 @@ function loss(member: Member, percent: number): Fault {
   return rule(member, `${percent} % of the packets`, 'vanish', [...chance, '-j', 'DROP']);
 }
 
-/** What goes to the ports of a member and comes from them; its connections to others stay. Roles and clients feel it alike. */
+/**
+ * Returns a fault that applies an iptables rule to traffic to and from a member's listening ports. It affects both
+ * members and clients, but not the connections that this member opens to others.
+ */
 function rule(member: Member, which: string, what: string, target: readonly string[]): Fault {
   const ports = [member.grpc, member.etcd ?? []].flat().map((address) => address.slice(address.lastIndexOf(':') + 1));
   const rules = ports.flatMap((port) =>

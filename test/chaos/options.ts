@@ -1,4 +1,4 @@
-/** The command line of a chaos run. What is not given is drawn from the seed. */
+/** Parses the command line of a chaos run. The cluster's shape is drawn from the seed unless flags set it. */
 import { parseArgs } from 'node:util';
 import type { Shape } from '../../services/local/cluster.ts';
 import { idsUpTo } from '../../services/local/layout.ts';
@@ -16,39 +16,39 @@ export interface ChaosOptions {
   readonly json: boolean;
   readonly out: string | undefined;
   readonly html: string | undefined;
-  /** Write the whole history down where nothing is wrong, too. */
+  /** Write the whole history even if there is no violation. */
   readonly history: boolean;
 }
 
-export const HELP = `npm run chaos -- [flags]: real processes that are hurt, and the history of their clients judged
+export const HELP = `npm run chaos -- [flags]: injects faults into real processes and checks the clients' history
 
 Starts a cluster of its own. Clients propose, read and decide, and use the store as clients of etcd do, while processes are killed and
 paused, disks fail or are lost, links are cut, and an operator changes the acceptors and the quorum system.
-Where this machine allows it, the run has a network of its own, in which packets vanish.
-Then everything is undone and must come back; nothing acknowledged may be lost, learners must agree, and every history must be
-linearizable.
+Where this machine allows it, the run gets its own network namespace, in which packets are dropped too.
+Then all faults are undone and the cluster must recover: nothing acknowledged may be lost, learners must agree, and every history
+must be linearizable.
 
-  --seconds N      how long faults come (default 60)
-  --seed N         draws the cluster and the faults (default: another one each time; it is printed)
+  --seconds N      how long faults are injected (default 60)
+  --seed N         draws the cluster and the faults (default: random; it is printed)
   --acceptors N    at the start: 3, 4, 5 or 7 (default: 3, 4 or 5, by the seed)
-  --quorum SYSTEM  as npm start takes it (default: by the seed; of four acceptors also sizes:3,2 or grid:2x2)
+  --quorum SYSTEM  as for npm start (default: majority; with four acceptors the seed may pick sizes:3,2 or grid:2x2)
   --proposers N    default: 2 or 3, by the seed
   --learners N     default: 2 or 3, by the seed
   --clients N      default 4
-  --rate N         operations a second that clients aim at, together (default 150)
-  --tls            with TLS, and certificates that are renewed all the time
+  --rate N         target operations per second, for all clients together (default 150)
+  --tls            use TLS, and renew the certificates repeatedly
   --only TEXT      only faults whose name matches, such as "kill", "network" or "change|lost disk"
-  --html FILE      a page with the timeline
-  --out FILE       the result as JSON; where something is wrong, the whole history and the
+  --html FILE      write an HTML page with the timeline
+  --out FILE       write the result as JSON; after a violation, the whole history and the
                    logs of all members go beside it (default results/chaos-TIME.json)
-  --history        write the whole history beside the result where nothing is wrong, too
+  --history        write the whole history beside the result even without a violation
   --json           print the result as JSON instead of text
 
 example: npm run chaos -- --seconds 60 --seed 7 --html results/chaos.html
-exit: 0 all is in order, 1 something is wrong or too little happened, 2 a wrong flag, or the cluster could not be started
+exit: 0 no violation, 1 a violation or too few operations or faults, 2 a wrong flag, or the cluster could not be started
 `;
 
-/** Throws an Error with a sentence for a flag that is wrong. */
+/** Parses the flags. Throws an Error that explains an invalid one. */
 export function readOptions(argv: readonly string[]): ChaosOptions | 'help' {
   const text = { type: 'string' } as const;
   const flag = { type: 'boolean' } as const;
@@ -85,7 +85,7 @@ export function readOptions(argv: readonly string[]): ChaosOptions | 'help' {
   const acceptors = number('acceptors', values.acceptors, drawn.acceptors, 3, 7);
   if (acceptors === 6) throw new Error('--acceptors must be 3, 4, 5 or 7, not 6');
   const quorum = values.quorum ?? (acceptors === 4 ? system : 'majority');
-  // Throws with the numbers where it is not safe.
+  // Validate the quorum system; this throws if it is unsafe.
   quorumSystem(quorum, idsUpTo(acceptors));
   return {
     seed,

@@ -1,12 +1,12 @@
 /**
- * The result as one page of HTML that needs nothing else: a timeline of what clients got, who led, and who was hurt, all on one scale of
- * time, and the faults as a list.
+ * Renders the result as a self-contained HTML page: a timeline of client outcomes, leaders and faults, followed by a
+ * list of the faults.
  */
 import { again, count, seconds } from './report.ts';
 import type { Bucket, ChaosResult, FaultRecord } from './result.ts';
 
 const WIDTH = 1_160;
-/** Room for the names of rows. */
+/** Width in pixels of the column with the row names. */
 const LEFT = 96;
 const PLOT = WIDTH - LEFT - 16;
 const ROW = 16;
@@ -116,7 +116,7 @@ function timeline(result: ChaosResult): string {
   return `<svg width="${WIDTH}" height="${top + 10}" viewBox="0 0 ${WIDTH} ${top + 10}" role="img" aria-label="Timeline of operations, leaders and faults">${axis}${placed.join('')}</svg>`;
 }
 
-/** Lines through all panels at round seconds. */
+/** Draws the time axis: vertical lines through all panels at round numbers of seconds. */
 function axisOf({ durationMs }: ChaosResult, bottom: number): string {
   const step =
     [1, 2, 5, 10, 20, 60, 120, 300, 600, 1_800, 3_600, 14_400].find((each) => durationMs / 1_000 / each <= 16) ??
@@ -145,7 +145,7 @@ function legend(): Panel {
   return { svg: items.join(''), height: 8 };
 }
 
-/** Operations a second, one on top of the other by outcome. */
+/** Draws operations per second as bars stacked by outcome. */
 function rates({ buckets, bucketMs, durationMs }: ChaosResult): Panel {
   const total = (each: Bucket): number => each.ok + each.unknown + each.none;
   const most = Math.max(1, ...buckets.map(total));
@@ -167,12 +167,15 @@ function rates({ buckets, bucketMs, durationMs }: ChaosResult): Panel {
   return { svg: marks + bars.join('') + floor(RATE_HEIGHT), height: RATE_HEIGHT };
 }
 
-/** The last column may reach beyond the end of the run. */
+/** Returns the width left for column `at`, so that the last column does not extend past the end of the run. */
 function xEnd(at: number, width: number): number {
   return Math.max(0, PLOT - at * width);
 }
 
-/** The slowest success, on a scale of powers of ten: a gap in service is a peak. */
+/**
+ * Draws the latency of the slowest successful operation in each bucket on a logarithmic scale, so an outage shows as a
+ * peak.
+ */
 function slowest({ buckets, bucketMs, durationMs }: ChaosResult): Panel {
   const width = (PLOT * bucketMs) / durationMs;
   const most = 10_000;
@@ -192,7 +195,10 @@ function slowest({ buckets, bucketMs, durationMs }: ChaosResult): Panel {
   return { svg: head + marks.join('') + bars.join('') + floor(SLOW_HEIGHT), height: SLOW_HEIGHT };
 }
 
-/** Which proposer led, as the answers say; the stronger, the more of them named it. Several at once lead different logs. */
+/**
+ * Draws which proposers the responses named as leader; a darker cell means a larger share. Several can lead at once,
+ * each for different logs.
+ */
 function leaders({ shape, buckets, bucketMs, durationMs }: ChaosResult): Panel {
   const width = (PLOT * bucketMs) / durationMs;
   const rows = Array.from({ length: shape.proposers }, (_, at) => {
@@ -216,7 +222,7 @@ function leaders({ shape, buckets, bucketMs, durationMs }: ChaosResult): Panel {
   return { svg: heading('leaders by answers') + rows.join(''), height: ROW * shape.proposers };
 }
 
-/** For each client, whether its operations succeeded. */
+/** Draws one row per client, showing when its operations succeeded. */
 function clients({ buckets, bucketMs, durationMs, clients: many }: ChaosResult): Panel {
   const width = (PLOT * bucketMs) / durationMs;
   const rows = Array.from({ length: many }, (_, at) => {
@@ -232,7 +238,10 @@ function clients({ buckets, bucketMs, durationMs, clients: many }: ChaosResult):
   return { svg: heading('clients') + rows.join(''), height: ROW * many };
 }
 
-/** Who was hurt, how and how long. Faults of links and of processes may overlap: one above the other in the row. */
+/**
+ * Draws one row per member with its faults. Link faults use the upper half of the row and process faults the lower,
+ * because they can overlap.
+ */
 function members({ shape, faults, durationMs }: ChaosResult): Panel {
   const first = (['acceptor', 'proposer', 'learner'] as const).flatMap((role) =>
     Array.from({ length: shape[`${role}s`] }, (_, at) => `${role} ${at + 1}`),

@@ -1,14 +1,14 @@
-/** Faults of processes: killed, killed as soon as they start, ended in order, stopped and woken again. */
+/** Process faults: SIGKILL, repeated kills during startup, graceful shutdown, and pauses with SIGSTOP. */
 import type { Prng } from '../support/prng.ts';
 import { nameOf, pause } from './crew.ts';
 import type { Crew, Member } from './crew.ts';
 import type { Fault, FaultKind, Ground } from './fault.ts';
 
-/** Starts that a crash loop ends, and the pause after each. */
+/** How many restarts a crash loop kills, and the maximum milliseconds between each restart and its kill. */
 const CRASHES = 3;
 const CRASH_MS_MAX = 600;
 
-/** Every fault of processes, in the order in which a page shows them. */
+/** Returns all kinds of process faults. */
 export function processFaults(ground: Ground): FaultKind[] {
   const { crew } = ground;
   const one = (random: Prng): Member[] => [random.pick(crew.members)];
@@ -31,7 +31,7 @@ export function processFaults(ground: Ground): FaultKind[] {
   ];
 }
 
-/** The proposer that the newest answer named; the first one while no answer did. */
+/** Returns the proposer that the latest response named as leader, or the first proposer if none has been named. */
 export function leaderOf({ crew, workload }: Ground): Member[] {
   const proposers = crew.of('proposer');
   const named = proposers.filter(({ id }) => id === workload.leader);
@@ -53,7 +53,7 @@ function kill(crew: Crew, members: readonly Member[]): Fault {
   };
 }
 
-/** As when a machine is maintained: each ends in order, and comes back. */
+/** Shuts members down gracefully and later restarts them, as during maintenance. */
 function stop(crew: Crew, members: readonly Member[]): Fault {
   return {
     kind: 'stop',
@@ -90,7 +90,9 @@ function crashLoop({ crew, signal }: Ground, members: readonly Member[], random:
   };
 }
 
-/** One that sleeps misses everything, and goes on where it was: a leader that does not know that another took over. */
+/**
+ * Pauses members with SIGSTOP. They resume with stale state, such as a leader that does not know it has been replaced.
+ */
 function pauseOf(crew: Crew, members: readonly Member[]): Fault {
   const all = (signal: NodeJS.Signals): Promise<undefined> => {
     for (const member of members) crew.signal(member, signal);

@@ -1,4 +1,4 @@
-/** Reads all logs of a run at every learner, slot by slot, once nothing is hurt any more. */
+/** Reads every log of a run from every learner, slot by slot, after all faults have been undone. */
 import { clientHeader } from '../../shared/client/client.ts';
 import { errorReader } from '../../shared/client/errors.ts';
 import { ClientError, connect } from '../../shared/client/index.ts';
@@ -14,8 +14,9 @@ import { nameIn } from './values.ts';
 import type { Copy } from './verify.ts';
 
 /**
- * Reads up to what one learner has applied after a linearizable read, which lies above everything that was acknowledged. What was on its way
- * when its client gave it up may stand above that as a vote at one acceptor: some quorums know of it, and nobody need ever choose it.
+ * Reads each log from all learners, up to the end that a linearizable read at the first learner returns, which covers
+ * everything acknowledged. Slots above it are skipped: an abandoned proposal may have left a vote there at one
+ * acceptor, which only some quorums see and which may never be chosen.
  */
 export async function readBack(crew: Crew, logs: readonly string[]): Promise<Copy[]> {
   const learners = crew.of('learner').map(({ id, grpc }) => ({
@@ -39,13 +40,13 @@ export async function readBack(crew: Crew, logs: readonly string[]): Promise<Cop
   }
 }
 
-/** Asks this learner alone. */
+/** Returns a client that talks only to this learner. */
 function connectOnly({ cluster }: Crew, learner: string): SynodClient {
   const { id, tls } = cluster;
   return connect({ learners: [learner], cluster: id, tls, timeoutMs: PATIENCE_MS });
 }
 
-/** Where a log ends that a learner has just read up to the tip; 0 where a quorum knows no such log. */
+/** Returns the end of a log according to a linearizable read, or 0 if the log does not exist. */
 async function appliedEnd(client: SynodClient | undefined, log: string): Promise<number> {
   try {
     return (await client?.read(log, { limit: 1, all: true }))?.applied ?? 0;
@@ -55,7 +56,9 @@ async function appliedEnd(client: SynodClient | undefined, log: string): Promise
   }
 }
 
-/** Learners that go on showing a log that was removed, as sentences. One that lags behind gets its time. */
+/**
+ * Returns a violation for each learner that still serves a removed log, after giving lagging learners time to catch up.
+ */
 export async function notRemoved(crew: Crew, logs: readonly string[], signal: AbortSignal): Promise<string[]> {
   let found: string[] = [];
   await within(PATIENCE_MS, signal, async () =>
@@ -83,7 +86,10 @@ async function stillShown(crew: Crew, logs: readonly string[]): Promise<string[]
   return found;
 }
 
-/** Every slot of a log below an end, no-ops, duplicates and sessions included; none where the learner knows no such log. */
+/**
+ * Returns every slot of a log below `end`, including no-ops, duplicates and session openings. Empty if the learner does
+ * not know the log.
+ */
 async function entriesOf(client: SynodClient, log: string, end: number): Promise<readonly Learned[]> {
   const entries: Learned[] = [];
   try {
@@ -119,7 +125,10 @@ async function countersOf(client: SynodClient): Promise<CounterList['counters']>
   return all;
 }
 
-/** Learners whose state has another digest than that of the others (R11), as sentences. */
+/**
+ * R11: returns a violation for each log that a learner has stopped, for example because its digest differs from the
+ * other learners'.
+ */
 export async function distrusted(crew: Crew): Promise<string[]> {
   const ask = async ({ id, grpc }: Member): Promise<string[]> => {
     const connection = connectTo(grpc, { fromStatus: errorReader(grpc), secured: securedBy(crew.cluster.tls) });

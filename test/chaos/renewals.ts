@@ -1,6 +1,6 @@
 /**
- * Certificates that are renewed while the cluster is hurt. Members read their files every few seconds: they must take what is new without a
- * restart, and keep what they have where a certificate and a key do not belong together.
+ * Certificate renewals during a chaos run. Members reread their TLS files every few seconds. They must adopt new
+ * certificates without a restart, and keep the old ones while the certificate and key do not match (a "torn pair").
  */
 import { dirname, join } from 'node:path';
 import { connect } from 'node:tls';
@@ -15,12 +15,14 @@ import { ANSWER_MS_MAX, nameOf, PATIENCE_MS, pause, pemOf, within } from './crew
 import type { Crew, Member } from './crew.ts';
 import type { FaultKind, Ground } from './fault.ts';
 
-/** So long that members read some torn pairs twice, after which they say so. */
+/**
+ * Maximum duration of a torn pair: long enough that a member sometimes reads it twice, which makes it log the problem.
+ */
 const TORN_MS_MAX = 12_000;
-/** What a member logs when it takes new files without a restart. */
+/** The message that a member logs when it adopts new certificates without a restart. */
 const TAKEN = 'new certificates are in use';
 
-/** The operator whose files this run uses. */
+/** The name of the operator certificate that this run's clients use. */
 const OPERATOR = 'operator/admin';
 /** The name of a member's certificate. */
 const certified = ({ role, id }: Member): string => `${role}/${id}`;
@@ -29,7 +31,9 @@ const certified = ({ role, id }: Member): string => `${role}/${id}`;
 const keysOf = ({ cluster }: Crew): KeyDirectory | undefined =>
   cluster.tls?.ca === undefined ? undefined : new KeyDirectory(dirname(dirname(cluster.tls.ca)));
 
-/** All certificates are renewed at once, as `synodctl cert issue` does for each. None without TLS. */
+/**
+ * Returns the fault that renews all certificates at once, like `synodctl cert issue`. Returns no faults without TLS.
+ */
 export function renewals({ crew }: Ground): FaultKind[] {
   const keys = keysOf(crew);
   if (keys === undefined) return [];
@@ -44,8 +48,8 @@ export function renewals({ crew }: Ground): FaultKind[] {
 }
 
 /**
- * A renewal that is cut off between its two files. A process that starts then refuses to run, so this is one of the faults of processes, of
- * which there is one at a time.
+ * Returns the fault in which a renewal writes only one of its two files. A member cannot start in that state, so this
+ * runs in the same sequence as the process faults and never overlaps them.
  */
 export function tornPairs({ crew, signal }: Ground): FaultKind[] {
   const keys = keysOf(crew);
@@ -59,7 +63,7 @@ export function tornPairs({ crew, signal }: Ground): FaultKind[] {
       text: `${nameOf(member)} has a new ${kind === 'crt' ? 'certificate and its old key' : 'key and its old certificate'}`,
       members: [member],
       async begin() {
-        // The write of the other file never happens.
+        // Wrap the key directory so that only one of the two files is written.
         const torn: Keys = {
           where: (name) => keys.where(name),
           names: () => keys.names(),
@@ -77,12 +81,15 @@ export function tornPairs({ crew, signal }: Ground): FaultKind[] {
   return [{ name: 'torn pair', weight: 2, draw }];
 }
 
-/** How often members took new certificates without a restart. */
+/** Counts how often members adopted new certificates without a restart. */
 export function takenBy(crew: Crew): number {
   return crew.members.reduce((sum, member) => sum + crew.log(member).split(TAKEN).length - 1, 0);
 }
 
-/** Renews all certificates once more when nothing is hurt; every member must show its new one at each port, in the same process. */
+/**
+ * Renews all certificates once more after the faults, and checks that every member presents its new one on each port
+ * without a restart.
+ */
 export async function lastRenewal({ crew, signal, violation }: Ground): Promise<void> {
   const keys = keysOf(crew);
   if (keys === undefined) return;
@@ -99,13 +106,13 @@ export async function lastRenewal({ crew, signal, violation }: Ground): Promise<
     violation(`${PATIENCE_MS / 1_000} s after the last renewal, new certificates are not shown by ${left.join(', ')}`);
 }
 
-/** For clients, for members, and for pages. */
+/** Returns a member's ports for clients, for other members, and for HTTP. */
 function portsOf({ grpc, http }: Member): number[] {
   const [clients, pages] = [grpc, http].map((address) => Number(address.slice(address.lastIndexOf(':') + 1)));
   return [clients, Number(clients) + MEMBERS_PORT, pages].map(Number);
 }
 
-/** The fingerprint of the certificate that a port shows; undefined where there is no handshake. */
+/** Returns the fingerprint of the certificate that a port presents, or undefined if the handshake fails. */
 function shownAt({ cluster }: Crew, port: number): Promise<string | undefined> {
   return new Promise((resolve) => {
     const protocols = { ALPNProtocols: ['h2', 'http/1.1'] };

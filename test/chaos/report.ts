@@ -1,7 +1,7 @@
-/** The result as text for a person. */
+/** Formats the result of a run as text for the terminal. */
 import type { ChaosResult } from './result.ts';
 
-/** Violations that are shown; the rest is counted. */
+/** Maximum number of violations printed; further ones are only counted. */
 const SHOWN_MAX = 20;
 
 export function report(result: ChaosResult): string[] {
@@ -34,7 +34,7 @@ export function report(result: ChaosResult): string[] {
   ];
 }
 
-/** The flags that repeat a run. Faults come as they came; how processes ran in between does not. */
+/** Returns the flags that repeat a run. The same faults are drawn, but the timing of the processes will differ. */
 export function again({ seconds: time, seed, shape, clients, renewalsTaken }: ChaosResult): string {
   return (
     `--seconds ${time} --seed ${seed} --acceptors ${shape.acceptors} --quorum ${shape.quorum ?? 'majority'} --proposers ${shape.proposers} ` +

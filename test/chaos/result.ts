@@ -1,9 +1,9 @@
-/** What a run found, as it is written to a file and shown to a person. */
+/** The result of a chaos run, as written to the JSON file and used for the text report and the HTML page. */
 import type { Shape } from '../../services/local/cluster.ts';
 import type { Moment, Outcome } from './history.ts';
 import type { Judgement } from './verify.ts';
 
-/** A fault as it happened; milliseconds since the run began. */
+/** A fault that was injected. Times are in milliseconds since the start of the run. */
 export interface FaultRecord {
   readonly kind: string;
   readonly text: string;
@@ -13,16 +13,16 @@ export interface FaultRecord {
   note: string | undefined;
 }
 
-/** Counts of what happened between two moments, for the page. */
+/** Counts for one time interval of the HTML page's timeline. */
 export interface Bucket {
   readonly ok: number;
   readonly none: number;
   readonly unknown: number;
   /** Milliseconds of the slowest operation that succeeded; 0 where none did. */
   readonly slowestMs: number;
-  /** Answers by the proposer that led. */
+  /** The number of responses that named each proposer as leader, by proposer id. */
   readonly leaders: Readonly<Record<string, number>>;
-  /** For each client what its operations came to: how many were ok, and how many were not. */
+  /** For each client, the numbers of successful and of unsuccessful operations. */
   readonly clients: readonly (readonly [number, number])[];
 }
 
@@ -33,7 +33,7 @@ export interface ChaosResult {
   readonly node: string;
   readonly seed: number;
   readonly seconds: number;
-  /** Of the timeline; it is longer than the faults, which have a calm time before and after them. */
+  /** The length of the whole timeline, including the fault-free periods at its start and end. */
   readonly durationMs: number;
   readonly shape: Shape;
   readonly clients: number;
@@ -42,20 +42,20 @@ export interface ChaosResult {
   readonly okBeforeFaults: number;
   readonly kinds: Readonly<Record<string, { readonly ok: number; readonly other: number }>>;
   readonly faults: readonly FaultRecord[];
-  /** How often members took new certificates without a restart while faults came; absent without TLS. */
+  /** How often members adopted new certificates without a restart during the faults; absent without TLS. */
   readonly renewalsTaken?: number | undefined;
   /** The number of the last configuration; absent in results of earlier versions. */
   readonly configurations?: number;
   /** Faults that this machine cannot do, with the reason. */
   readonly skipped: readonly string[];
   readonly judged: Omit<Judgement, 'violations'>;
-  /** Empty where all is in order. */
+  /** The violations found; empty if the run passed. */
   readonly violations: readonly string[];
   readonly bucketMs: number;
   readonly buckets: readonly Bucket[];
 }
 
-/** Puts moments into buckets by the time at which they ended. */
+/** Groups operations into time buckets by when they ended. */
 export function bucketsOf(
   moments: readonly Moment[],
   durationMs: number,

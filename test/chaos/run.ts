@@ -1,6 +1,6 @@
 /**
- * One run: a cluster of real processes, clients that work and remember, faults drawn from the seed; then everything is undone, must
- * come back, and is judged.
+ * One chaos run: starts a cluster of real processes, runs clients that record their history, and injects faults drawn
+ * from the seed. It then undoes all faults, waits for the cluster to recover, and checks the history.
  */
 import { setMaxListeners } from 'node:events';
 import { judgeStore } from '../linear/store/judge.ts';
@@ -25,26 +25,29 @@ import { verify } from './verify.ts';
 import type { Copy, Judgement } from './verify.ts';
 import { Workload } from './workload.ts';
 
-/** Calm before the first fault: at least so long, and until so much succeeded, or the run does not count. */
+/**
+ * The first fault waits at least CALM_MS_MIN and until OK_BEFORE_MIN operations have succeeded. With fewer, the run
+ * does not count.
+ */
 const CALM_MS_MIN = 2_000;
 export const OK_BEFORE_MIN = 100;
-/** Operations that must succeed for each second of a run, and after all faults were undone. */
+/** The minimum numbers of successful operations: per second of the run, and after all faults were undone. */
 export const OK_PER_SECOND_MIN = 5;
 const OK_AFTER_MIN = 50;
-/** Of the operations that clients aim at, so many more go to the store. */
+/** The rate of store operations as a fraction of `rate`, in addition to the operations on logs. */
 const STORE_PART = 0.5;
-/** Calls that the store must answer, or the run does not count. */
+/** The minimum number of calls that the store must answer for the run to count. */
 const STORE_OK_MIN = 20;
-/** Between two faults, and how long one lasts. */
+/** The ranges, in milliseconds, of the pause between two faults and of a fault's duration. */
 const GAP_MS = [300, 2_500] as const;
 const HOLD_MS = [200, 3_000] as const;
-/** Between two renewals of all certificates: members read their files every 5 s. */
+/** The range of the pause between two renewals. It exceeds the 5 s interval at which members reread their files. */
 const RENEWAL_GAP_MS = [6_000, 14_000] as const;
-/** Between two changes of the configuration by the operator. */
+/** The range of the pause between two reconfigurations by the operator. */
 const CHANGE_GAP_MS = [3_000, 12_000] as const;
-/** A run of so many seconds with changes among its faults must have left the first configuration. */
+/** If reconfiguration is enabled, a run of at least this many seconds must complete one. */
 const CHANGED_SECONDS = 300;
-/** Small segments, so that they change often. */
+/** Acceptor flags for small journal segments, so that new segments are created often. */
 const SEGMENT = ['--journal-segment-bytes', '16MiB', '--journal-bytes-max', `${JOURNAL_MIB}MiB`];
 
 export interface RunOptions {
@@ -55,11 +58,11 @@ export interface RunOptions {
   readonly rate: number;
   /** The cluster has TLS, and its certificates are renewed again and again. */
   readonly tls: boolean;
-  /** Only kinds of faults whose name matches. */
+  /** If set, only the kinds of faults whose name matches are injected. */
   readonly only: RegExp | undefined;
-  /** Why there are no faults of the network; undefined where there are. */
+  /** Why packet-level network faults are unavailable; undefined if they are available. */
   readonly noNetwork: string | undefined;
-  /** A folder for the logs of all members, made where something is wrong. */
+  /** The directory to which the members' logs are copied if there is a violation. */
   readonly keep: string;
   readonly say: (line: string) => void;
   readonly signal: AbortSignal;
@@ -73,16 +76,16 @@ export interface Run {
   readonly skipped: readonly Skipped[];
   readonly durationMs: number;
   readonly okBeforeFaults: number;
-  /** How often members took new certificates without a restart while faults came; undefined without TLS. */
+  /** How often members adopted new certificates without a restart during the faults; undefined without TLS. */
   readonly renewalsTaken: number | undefined;
   /** The number of the last configuration. */
   readonly configurations: number;
   readonly judgement: Judgement;
-  /** Those of the judgement, and those that showed while the run went on. */
+  /** All violations: those found in the history, and those noticed during the run. */
   readonly violations: readonly string[];
 }
 
-/** Runs it and leaves nothing behind. Throws where the cluster cannot be started, and where the run is given up. */
+/** Performs a run and cleans up after it. Throws if the cluster cannot be started or the run is aborted. */
 export async function run(options: RunOptions): Promise<Run> {
   const { shape, tls, signal, say } = options;
   setMaxListeners(0, signal);
@@ -175,7 +178,7 @@ async function inCluster(
   };
 }
 
-/** Logs, decrees and the store. */
+/** Checks the histories of the logs, the decrees and the store. */
 function judge(history: History, copies: readonly Copy[], store: StoreHistory): Judgement {
   const { violations, histories, operations, states } = verify(history, copies);
   const answered = store.operations.filter(({ told }) => told.kind === 'answer').length;
@@ -193,7 +196,7 @@ function judge(history: History, copies: readonly Copy[], store: StoreHistory): 
   };
 }
 
-/** A run in which too little happened says nothing. */
+/** Returns violations if too little happened for the run to prove anything. */
 export function vacuousness(
   ok: number,
   okBefore: number,
@@ -214,7 +217,10 @@ export function vacuousness(
   ];
 }
 
-/** Faults of processes and disks come one after the other, and those of links, shortages and changes beside them. */
+/**
+ * The kinds of faults, in groups. Faults within a group run one at a time; the groups run concurrently. Disk faults
+ * belong to `processes`.
+ */
 interface Kinds {
   readonly processes: readonly FaultKind[];
   readonly links: readonly FaultKind[];
@@ -256,7 +262,7 @@ interface Hurting {
   readonly say: (line: string) => void;
 }
 
-/** One fault after the other, until the time is over. */
+/** Injects randomly drawn faults one after another until the time is up. */
 async function hurt({ ground, kinds, faults, now, end, random, gapMs, holdMs, say }: Hurting): Promise<void> {
   const { signal, workload } = ground;
   if (kinds.length === 0) return;
@@ -300,7 +306,7 @@ function weighted(kinds: readonly FaultKind[], random: Prng): FaultKind {
   return kinds.find(({ weight }) => (left -= weight) < 0) ?? (kinds[0] as FaultKind);
 }
 
-/** Everybody runs and is ready again, and clients get answers. */
+/** Restarts and heals all members, then checks that they become ready and that client operations succeed again. */
 async function comesBack({ crew, signal, violation }: Ground, changes: Changes, history: History): Promise<void> {
   await crew.back(crew.members);
   const healed = async (): Promise<true | undefined> =>

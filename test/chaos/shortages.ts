@@ -1,4 +1,7 @@
-/** Faults of what a process may use: it can open no more files and take no more connections, and must outlast that. */
+/**
+ * Resource faults: a member runs out of file descriptors, so it can open no files or connections, and must survive
+ * that.
+ */
 import { execFileSync } from 'node:child_process';
 import { readdirSync, readFileSync } from 'node:fs';
 import { nameOf } from './crew.ts';
@@ -12,14 +15,17 @@ export function shortages({ crew }: Ground): (FaultKind | Skipped)[] {
   } catch {
     return [{ name, why: 'prlimit, or /proc, is not here' }];
   }
-  /** Processes that have no files left now: a second fault would take their limit for the one to bring back. */
+  /**
+   * The pids whose limit is currently lowered. A second fault on one of them would later restore the lowered limit
+   * instead of the original.
+   */
   const without = new Set<number>();
   return [{ name, weight: 1, draw: (random) => noFiles(crew, random.pick(crew.members), without) }];
 }
 
 /**
- * The member may have as many files open as it has. The crew watches that it goes on in the same process. A process that is still
- * starting cannot load its own program without files, so only members that are ready are hurt.
+ * Lowers a member's open-file limit to the number that it has open. `Crew` reports a violation if it exits. Only ready
+ * members are targeted, because a starting process needs file descriptors to load its own code.
  */
 function noFiles(crew: Crew, member: Member, without: Set<number>): Fault {
   let hurt: { readonly pid: number; readonly limit: string } | undefined;
@@ -45,14 +51,14 @@ function noFiles(crew: Crew, member: Member, without: Set<number>): Fault {
     end() {
       if (hurt === undefined) return Promise.resolve(undefined);
       without.delete(hurt.pid);
-      // A process that was killed meanwhile took its limit along.
+      // If the process was killed in the meantime, its replacement already has the normal limit.
       if (crew.pid(member) === hurt.pid) limitFiles(hurt.pid, hurt.limit);
       return Promise.resolve(undefined);
     },
   };
 }
 
-/** Whether a member says that it is ready, within a second. */
+/** Whether a member reports that it is ready, within one second. */
 async function isReady(crew: Crew, member: Member): Promise<boolean> {
   try {
     return (await crew.page(member, '/readyz', 1_000)).isOk;

@@ -1,12 +1,12 @@
-/** Values that say who they are, and show whether a byte of them is another. */
+/** Self-describing test values: each contains its own name, and any corrupted byte can be detected. */
 
-/** `v17.300` is number 17, followed by 300 bytes that follow from the number. */
+/** Builds a value. The one named `v17.300` consists of that name and 300 bytes derived from the number 17. */
 export function valueOf(number: number, bytes: number): { readonly name: string; readonly value: Uint8Array } {
   const name = `v${number}.${bytes}`;
   return { name, value: Buffer.concat([Buffer.from(`${name} `), Buffer.alloc(bytes, filling(number))]) };
 }
 
-/** The name of a value. One that is not as it was made gets a name that nobody proposed. */
+/** Returns a value's name. A corrupted value gets a name starting with "damaged:", which no client has proposed. */
 export function nameIn(value: Uint8Array): string {
   const bytes = Buffer.from(value.buffer, value.byteOffset, value.byteLength);
   const name = bytes.subarray(0, Math.max(0, bytes.indexOf(' '))).toString('latin1');

@@ -1,6 +1,7 @@
 /**
- * Judges a run by what clients were told and what every learner shows at the end: what was acknowledged is there once, where the answer
- * said; learners agree; what failed with outcome none is not there; and each history is linearizable. It knows nothing of faults.
+ * Checks a run using the clients' history and the learners' final contents. Each acknowledged value must appear once,
+ * in the acknowledged slot; learners must agree; values refused with outcome `none` must be absent; and each history
+ * must be linearizable. The checks do not depend on the faults.
  */
 import { faultsOf } from '../support/history.ts';
 import type { Learned, Operation } from '../support/history.ts';
@@ -10,7 +11,7 @@ import { counterModel, DECREE, logModel, placed } from '../linear/models.ts';
 import type { CounterOp, DecreeOp, LogOp } from '../linear/models.ts';
 import type { DecreeHistory, History, LogHistory } from './history.ts';
 
-/** What one learner shows of all logs when nothing is hurt any more. A log that it does not know is not there. */
+/** One learner's final contents of all logs and counters, read after all faults were undone. */
 export interface Copy {
   readonly learner: number;
   readonly logs: ReadonlyMap<string, readonly Learned[]>;
@@ -18,9 +19,9 @@ export interface Copy {
 }
 
 export interface Judgement {
-  /** Sentences; empty when all is in order. */
+  /** Descriptions of the violations; empty if there are none. */
   readonly violations: readonly string[];
-  /** Histories that were searched for an order, the operations in them, and the states that it took. */
+  /** The number of histories checked for linearizability, of operations in them, and of search states visited. */
   readonly histories: number;
   readonly operations: number;
   readonly states: number;
@@ -70,7 +71,7 @@ export function verify(history: History, copies: readonly Copy[]): Judgement {
   return { violations, ...count };
 }
 
-/** One log against every learner's copy, sentence by sentence. */
+/** Checks one log's history against every learner's copy, and returns the violations. */
 function logFaults({ log, operations, refused }: LogHistory, copies: readonly Copy[]): string[] {
   const told: Operation[] = operations.flatMap(({ op, calledMs, returnedMs }): Operation[] => {
     if (op.kind !== 'append') return [];
@@ -84,7 +85,7 @@ function logFaults({ log, operations, refused }: LogHistory, copies: readonly Co
   return faultsOf({ operations: told, logs }).map((text) => `${log}: ${text}`);
 }
 
-/** One decree: all who were answered, and all learners, have one value, which somebody proposed. */
+/** Checks that all clients and learners saw the same value for a decree, and that some client proposed it. */
 function decreeFaults({ log, operations, refused, wrongOwners }: DecreeHistory, copies: readonly Copy[]): string[] {
   const faults = [...wrongOwners];
   const proposed = new Set(operations.flatMap(({ op }) => (op.kind === 'decide' ? [op.value] : [])));
@@ -106,10 +107,10 @@ function decreeFaults({ log, operations, refused, wrongOwners }: DecreeHistory, 
   return faults.map((text) => `${log}: ${text}`);
 }
 
-/** Later than everything: the copies were read when all clients had ended. */
+/** The timestamp of the final reads, which happen after all client operations. */
 const LAST_MS = Number.MAX_SAFE_INTEGER;
 
-/** What learners show at the end, as reads of the whole log. */
+/** Converts the learners' final contents of a log into reads for the linearizability check. */
 function finalReads(log: string, copies: readonly Copy[]): Recorded<LogOp>[] {
   return copies.map(({ logs }) => {
     const all = logs.get(log) ?? [];

@@ -1,7 +1,7 @@
 /**
- * Clients that work while the cluster is hurt, and write down what they were told. Each has lanes that do one thing after the other:
- * propose, read a log or its end, ask for a decree. Logs are left for new ones after a while, so that each has a history that can be
- * judged, and decrees are asked for by several at once.
+ * Clients that use logs, decrees and counters during the faults and record every response. Each client runs several
+ * "lanes", which are loops that perform one operation at a time. Logs are replaced with new ones regularly, so that
+ * each history stays small enough to check, and several clients compete for each decree.
  */
 import { setMaxListeners } from 'node:events';
 import { Prng } from '../support/prng.ts';
@@ -15,26 +15,32 @@ import { pause } from './crew.ts';
 import type { History, Moment, OperationKind } from './history.ts';
 import { nameIn, valueOf } from './values.ts';
 
-/** Lanes of a client that do one operation after the other, and lanes that share a stream. */
+/** The lanes per client: those that make individual calls, and those that share one proposal stream. */
 const LANES = 2;
 const STREAM_LANES = 2;
-/** Longer than a change of leader, shorter than most faults: so that some outcomes stay unknown. */
+/**
+ * The operation timeout is longer than a leader change but shorter than most faults, so that some outcomes stay
+ * unknown.
+ */
 const TIMEOUT_MS = 3_000;
 const ATTEMPT_MS = 1_000;
-/** Logs that are written at the same time, and proposals until one of them is left. */
+/** The number of logs that are written at the same time. Each is replaced after PROPOSALS_PER_LOG proposals. */
 const LOGS = 4;
-/** Of these so many take FAST proposals alone, which keeps them open; in the others they are mixed with proposals to leaders. */
+/**
+ * How many of the logs get only FAST proposals, which keeps them open for the fast path. The others get a mix of FAST
+ * and leader-based proposals.
+ */
 const FAST_LOGS = 1;
 const PROPOSALS_PER_LOG = 400;
-/** Questions for one decree before the next one begins. */
+/** The number of proposals for one decree before clients move on to the next. */
 const ASKS_PER_DECREE = 6;
 /** Operations on one counter before the next one begins. */
 const COUNTS_PER_COUNTER = 100;
-/** What is done with a log that is to be removed, before the next one begins. */
+/** The number of operations on one short-lived log before clients move on to the next. */
 const USES_PER_REMOVED_LOG = 12;
-/** A read begins at most so many slots below the last one that was acknowledged. */
+/** A read starts at most this many slots below the highest acknowledged one. */
 const READ_BACK_SLOTS = 30;
-/** How often each is done, of 100. */
+/** The relative frequency of each kind of operation. */
 const SHARES: readonly (readonly [OperationKind, number])[] = [
   ['propose', 50],
   ['fast', 10],
@@ -50,7 +56,7 @@ export interface WorkloadOptions {
   readonly crew: Crew;
   readonly history: History;
   readonly clients: number;
-  /** Operations a second, of all lanes together, that are aimed at. */
+  /** Target operations per second, for all lanes together. */
   readonly rate: number;
   readonly seed: number;
   /** Milliseconds since the run began. */
@@ -83,7 +89,7 @@ export class Workload {
   constructor(options: WorkloadOptions) {
     this.#options = options;
     const { crew, clients, rate } = options;
-    // Every lane waits with it.
+    // Every lane listens on this signal, which would exceed Node's default listener limit.
     setMaxListeners(0, this.#stop.signal);
     this.#pauseMs = (1_000 * clients * (LANES + STREAM_LANES)) / rate;
     this.#logs = Array.from({ length: LOGS }, (_, at) => this.#newLog(at < FAST_LOGS));
@@ -112,13 +118,13 @@ export class Workload {
     return this.#leader;
   }
 
-  /** Throws where the workload itself failed: no run is judged without it. */
+  /** Throws if the workload itself has failed with an unexpected error, which invalidates the run. */
   check(): void {
     if (this.#failure !== undefined)
       throw this.#failure instanceof Error ? this.#failure : new Error(messageOf(this.#failure));
   }
 
-  /** Ends the lanes, each after its present operation. */
+  /** Stops the lanes after their current operations, and closes the clients. */
   async stop(): Promise<void> {
     this.#stop.abort();
     await Promise.all(this.#lanes).finally(() => {
@@ -126,7 +132,7 @@ export class Workload {
     });
   }
 
-  /** Proposes one value of so many bytes in a log of its own kind, recorded like the rest. */
+  /** Proposes and records one value of the given size, in a log reserved for large values. */
   async proposeLarge(bytes: number): Promise<void> {
     const [client] = this.#clients;
     if (client === undefined) return;
@@ -177,7 +183,7 @@ export class Workload {
     await this.#proposeIn(current, at, 'fast', random, send);
   }
 
-  /** Lanes that share a stream: a new one for each log, and where the last one ended. */
+  /** Runs the lanes that share a proposal stream. The stream is replaced when the log changes or a proposal fails. */
   async #streamLanes(client: SynodClient, at: number): Promise<void> {
     let stream: { readonly log: string; readonly of: ProposeStream } | undefined;
     const lane = async (_: unknown, number: number): Promise<void> => {
@@ -208,7 +214,7 @@ export class Workload {
   ): Promise<boolean> {
     if (++current.proposals === PROPOSALS_PER_LOG)
       this.#logs[this.#logs.indexOf(current)] = this.#newLog(current.isFast);
-    // Mostly small; now and then so large that a few fill a message.
+    // Most values are small; 2% are so large that a few of them fill a message.
     const bytes = random.chance(0.02) ? 20_000 + random.below(80_000) : random.below(300);
     const slot = await this.#propose(client, kind, current.name, bytes, send);
     current.top = Math.max(current.top, slot ?? -1);
@@ -259,7 +265,7 @@ export class Workload {
     this.#options.history.log(log).operations.push({ ...times(moment), op: { kind: 'end', end } });
   }
 
-  /** Who asks for one decree does so by both protocols, one beside the other. */
+  /** Proposes a value for the current decree, using FAST or BASIC at random so that both protocols compete. */
   async #decide(client: SynodClient, at: number, random: Prng): Promise<void> {
     const log = this.#decreeName(this.#asks++);
     const { operations, refused, wrongOwners } = this.#options.history.decree(log);
@@ -308,7 +314,7 @@ export class Workload {
     if (by > 0 && moment.outcome !== 'none') operations.push({ ...times(moment), op: { kind: 'add', by, value } });
   }
 
-  /** Proposes to a log that is soon removed, limits it, or removes it. */
+  /** Performs one operation on a short-lived log: proposes to it, limits its retention, or ends it. */
   async #remove(client: SynodClient, at: number, random: Prng): Promise<void> {
     const log = `removed-${Math.floor(this.#uses++ / USES_PER_REMOVED_LOG)}`;
     const history = this.#options.history.removedLog(log);
@@ -316,7 +322,7 @@ export class Workload {
     const calledMs = this.#options.now();
     await this.#timed(at, 'remove', async () => {
       if (kind < 0.2) {
-        // Where there is no such log yet, a later proposal makes it.
+        // If the log does not exist yet, this ends nothing, and a later proposal creates it.
         const answer = await client.execute('retention', JSON.stringify({ end: log })).catch(unknownLog);
         if (answer !== 'unknown log') history.overMs = Math.min(history.overMs, this.#options.now());
       } else if (kind < 0.3) await client.execute('retention', JSON.stringify({ keep: log, slots: 2 }));
@@ -333,7 +339,10 @@ export class Workload {
     return `decree-${Math.floor(Math.max(0, ask) / ASKS_PER_DECREE) + 1}`;
   }
 
-  /** Does one operation, puts it on the timeline and says how it ended. What is no error of a client ends the run. */
+  /**
+   * Performs one operation, adds it to the timeline, and returns its outcome. Any error other than a ClientError ends
+   * the run.
+   */
   async #timed(
     client: number,
     kind: OperationKind,
@@ -358,10 +367,10 @@ export class Workload {
   }
 }
 
-/** How a call may end while members are hurt. Anything else would be a fault of Synod, or of this workload. */
+/** The error codes that injected faults can cause. Any other indicates a bug in Synod or in this workload. */
 const EXPECTED: ReadonlySet<string> = new Set([
   ...['UNAVAILABLE', 'DEADLINE_EXCEEDED', 'RESOURCE_EXHAUSTED', 'ABORTED'],
-  // Of a stream that was closed because another lane's proposal failed in it.
+  // A proposal is cancelled when its stream is closed because another lane's proposal failed.
   'CANCELLED',
 ]);
 
@@ -371,18 +380,23 @@ function drawn(random: Prng): OperationKind {
   return 'propose';
 }
 
-/** An operation whose outcome is unknown never returned, as far as its client can tell. */
+/**
+ * Returns an operation's times for the checker. An operation with an unknown outcome counts as never having returned.
+ */
 function times({ calledMs, returnedMs, outcome }: Moment) {
   return { calledMs, returnedMs: outcome === 'ok' ? returnedMs : undefined };
 }
 
-/** A log is unknown until its first proposal: that is an answer. */
+/** Turns NOT_FOUND into a regular result, because a log does not exist until its first proposal. */
 function unknownLog(error: unknown): 'unknown log' {
   if (error instanceof ClientError && error.code === 'NOT_FOUND') return 'unknown log';
   throw error;
 }
 
-/** What a page says. Only where the learner had to look for the end does it say that nothing acknowledged lies above. */
+/**
+ * Converts a page into a read for the checker. `end` is set only if the read reached the end of the log, because only
+ * then does it promise that nothing acknowledged lies above.
+ */
 export function readOp(page: Page | 'unknown log', from: number, to: number | undefined): LogOp {
   if (page === 'unknown log') return { kind: 'read', from: 0, next: 0, end: 0, entries: [] };
   const { entries, next, applied } = page;

@@ -1,11 +1,12 @@
 /**
- * The definition of linearizable, word by word, without any idea that makes it fast: every order of every set of operations that holds
- * all that returned, each told to a plain object. For histories of a few operations; it is what the checker is compared with.
+ * A brute-force linearizability check that follows the definition directly. It tries every order of every subset of
+ * operations that includes all those that returned. It is feasible only for tiny histories, and is the reference for
+ * testing check.ts.
  */
 import type { Recorded } from './check.ts';
 import type { CounterOp, DecreeOp, LogOp } from './models.ts';
 
-/** A plain object: tells whether the operations, in this order, get the answers that they carry. */
+/** A sequential specification: returns whether the operations, run in this order, produce their recorded results. */
 export type Plays<Op> = (order: readonly Op[]) => boolean;
 
 export function isLinearizable<Op>(history: readonly Recorded<Op>[], plays: Plays<Op>): boolean {
@@ -24,14 +25,17 @@ function* orders<T>(items: readonly T[]): Generator<readonly T[]> {
     for (const rest of orders([...items.slice(0, at), ...items.slice(at + 1)])) yield [first, ...rest];
 }
 
-/** Nobody comes before one that had returned when it was called. */
+/** Whether the order respects real time: no operation comes before one that had returned before it was called. */
 function isInTime(order: readonly Recorded<unknown>[]): boolean {
   return order.every((one, at) =>
     order.slice(at + 1).every((later) => !((later.returnedMs ?? Infinity) < one.calledMs)),
   );
 }
 
-/** A log as an array. What a slot without a value holds is nobody's business; an append of unknown outcome takes any free slot below `slotsMax`. */
+/**
+ * The specification of a log, as an array. Slots without a value may hold anything, and an append with an unknown
+ * outcome may take any free slot below `slotsMax`.
+ */
 export function playsLog(slotsMax: number): Plays<LogOp> {
   const plays = (order: readonly LogOp[], log: readonly (string | undefined)[]): boolean => {
     const [op, ...rest] = order;
@@ -56,7 +60,7 @@ export function playsLog(slotsMax: number): Plays<LogOp> {
   return (order) => plays(order, []);
 }
 
-/** The log with a value in a slot; slots in between hold none. */
+/** Returns the log extended up to `slot`, with `value` in that slot and no value in the new slots before it. */
 function filled(log: readonly (string | undefined)[], slot: number, value: string | undefined): (string | undefined)[] {
   const after = [...log];
   while (after.length <= slot) after.push(undefined);
@@ -68,7 +72,7 @@ function lengthOf(log: readonly (string | undefined)[]): number {
   return log.findLastIndex((value) => value !== undefined) + 1;
 }
 
-/** A decree as a variable. */
+/** The specification of a decree: a write-once variable. */
 export const playsDecree: Plays<DecreeOp> = (order) => {
   let value: string | undefined;
   for (const op of order) {
@@ -78,7 +82,7 @@ export const playsDecree: Plays<DecreeOp> = (order) => {
   return true;
 };
 
-/** A counter as a number. */
+/** The specification of a counter. */
 export const playsCounter: Plays<CounterOp> = (order) => {
   let value = 0;
   for (const op of order) {

@@ -1,28 +1,34 @@
 /**
- * Is a history linearizable? Each operation must seem to happen at one moment between its call and its return, so that all of them,
- * one after the other, are what a single object would have answered.
+ * Checks whether a history is linearizable: each operation must appear to take effect at one moment between its call
+ * and its return, in an order that gives the results of a single sequential object.
  *
- * The search is that of Wing and Gong with Lowe's memory: it takes, again and again, one of the operations that were called before
- * the first return of those left, and goes back where none fits. What was taken and what the object is then are remembered, so
- * that no such pair is looked at twice. An operation without a return may happen at any moment from its call on, or never.
+ * The algorithm is Wing and Gong's search with Lowe's memoization. It repeatedly takes an operation that was called
+ * before the earliest remaining return, and backtracks when none fits. Each pair of taken operations and model state is
+ * visited only once. An operation without a return may take effect at any time after its call, or never.
  */
 
 /** One operation as its client saw it. Times are milliseconds on one clock for the whole history. */
 export interface Recorded<Op> {
   readonly op: Op;
   readonly calledMs: number;
-  /** Undefined: its client never learned whether it happened. */
+  /** Undefined if the client never learned the outcome. */
   readonly returnedMs: number | undefined;
 }
 
-/** What the object is, alone. States are never changed in place. */
+/** The sequential specification of an object. States must be immutable. */
 export interface Model<State, Op> {
   readonly initial: State;
-  /** Every state in which the operation, with its answer, can leave the object; none where it cannot happen. */
+  /**
+   * Returns every possible state after the operation with its recorded result; empty if that result is impossible in
+   * this state.
+   */
   step(state: State, op: Op): readonly State[];
-  /** Equal for equal states, and for no others. */
+  /** Returns a key that is equal for two states exactly when they are equal. */
   key(state: State): string;
-  /** Of several operations that may be next, the one with the least rank is tried first. It changes the time of a check, never its verdict. */
+  /**
+   * A search heuristic: candidates with a lower rank are tried first. It affects the speed of a check, never its
+   * verdict.
+   */
   rank(op: Op): number;
   /**
    * Operations that never returned and have the same effect, such as two additions of 1, are interchangeable. They get the same number
@@ -33,24 +39,24 @@ export interface Model<State, Op> {
 
 export type Verdict<Op> =
   | { readonly kind: 'linearizable'; readonly states: number }
-  /** `stuck` is what could not come next where the search got furthest, after `done` operations. */
+  /** At its furthest, the search ordered `done` operations, and none of those in `stuck` could come next. */
   | { readonly kind: 'broken'; readonly states: number; readonly done: number; readonly stuck: readonly Op[] }
-  /** The search gave up, which is no proof of anything. */
+  /** The search reached its state limit, so the history may or may not be linearizable. */
   | { readonly kind: 'given up'; readonly states: number };
 
-/** States looked at until a check is given up. */
+/** The default number of states after which a check gives up. */
 const STATES_MAX = 2_000_000;
 
-/** One step of the search: what the object is, what may come next, and how far that was tried. */
+/** One level of the depth-first search: the possible next steps, and how many of them have been tried. */
 interface Frame<State> {
-  /** What was taken to come here; -1 at the start. */
+  /** The index of the operation that led to this frame; -1 for the first frame. */
   readonly taken: number;
-  /** What may come next: an operation, and a state that it leaves. */
+  /** The possible next steps, each an operation's index and the state after it. */
   readonly next: readonly (readonly [number, State])[];
   tried: number;
 }
 
-/** Checks a history of one object. Throws where an operation returned before it was called. */
+/** Checks the history of one object. Throws if an operation returned before it was called. */
 export function check<State, Op>(
   model: Model<State, Op>,
   history: readonly Recorded<Op>[],
@@ -89,7 +95,7 @@ export function check<State, Op>(
   return { kind: 'linearizable', states };
 }
 
-/** Without those that are like an earlier one. */
+/** Removes the candidates that are interchangeable with an earlier one (see `Model.likeness`). */
 function unlike(candidates: readonly number[], likenessOf: (at: number) => number | undefined): number[] {
   const met = new Set<number>();
   return candidates.filter((at) => {
@@ -105,15 +111,21 @@ function opAt<Op>(history: readonly Recorded<Op>[], at: number): Op {
   return (history[at] as Recorded<Op>).op;
 }
 
-/** The operations that are left, as a list of their calls and returns in order of time, from which they are taken and put back. */
+/**
+ * The operations not yet ordered, as a doubly linked list of their calls and returns in time order. The search removes
+ * them, and reinserts them when it backtracks.
+ */
 class Left {
-  /** Of operations that are left, those that returned: they must all be taken. */
+  /** The number of remaining operations that have returned. The search succeeds when it reaches 0. */
   closed = 0;
   /** One bit for each operation that was taken. */
   readonly taken: Uint32Array;
-  /** Mixed from what was taken: different for most sets that differ. */
+  /** A hash of the set of taken operations. */
   sum = 0;
-  /** Event 2i is the call of operation i, event 2i + 1 its return; the last one is head and end of the list. */
+  /**
+   * The links between events. Event 2i is the call of operation i, and event 2i + 1 its return; the last index is the
+   * list's sentinel.
+   */
   readonly #next: Int32Array;
   readonly #previous: Int32Array;
   readonly #isClosed: readonly boolean[];
@@ -132,7 +144,8 @@ class Left {
       const call = { event: 2 * at, ms: calledMs };
       return returnedMs === undefined ? [call] : [call, { event: 2 * at + 1, ms: returnedMs }];
     });
-    // A call at the very moment of a return is taken to overlap: that can excuse an order, and never blames one.
+    // At equal times, sort calls before returns so that the operations count as overlapping. This can never cause a
+    // false violation.
     events.sort((a, b) => a.ms - b.ms || (a.event & 1) - (b.event & 1));
     let last = this.#head;
     for (const { event } of events) {
@@ -142,7 +155,7 @@ class Left {
     this.#link(last, this.#head);
   }
 
-  /** Those that may be next: called before the first return of all that are left. */
+  /** Returns the operations that may come next: those called before the earliest remaining return. */
   candidates(): number[] {
     const found: number[] = [];
     for (let event = this.#at(this.#head); event !== this.#head && (event & 1) === 0; event = this.#at(event))
@@ -159,7 +172,10 @@ class Left {
     this.#flip(at);
   }
 
-  /** Undoes the last `take` that was not undone: links know their place only in that order. */
+  /**
+   * Undoes the most recent `take`. Calls must be in reverse order, because the unlinked events still point to their old
+   * neighbours.
+   */
   putBack(at: number): void {
     if (this.#isClosed[at] === true) {
       this.#relink(2 * at + 1);
@@ -195,11 +211,13 @@ class Left {
   }
 }
 
-/** Pairs of what was taken and what the object is then. Sums only find the few to compare with; equality is that of all bits. */
+/**
+ * The visited pairs of taken operations and model state. The hash only selects a bucket; entries are compared in full.
+ */
 class Seen {
   readonly #bySum = new Map<number, { readonly taken: string; readonly key: string }[]>();
 
-  /** False where it was there before. */
+  /** Adds a pair. Returns false if it was already in the set. */
   add({ taken, sum }: Left, key: string): boolean {
     const same = this.#bySum.get(sum) ?? [];
     const bits = textOf(taken);
@@ -212,7 +230,10 @@ class Seen {
 
 const ALL = 0xffffffff;
 
-/** Bits as text: how many words are full, and the words from there to the last that is not empty. Most histories leave a few. */
+/**
+ * Encodes a bit set compactly, as the number of leading full words and the words from there to the last non-empty one.
+ * In most histories those are few.
+ */
 function textOf(taken: Uint32Array): string {
   let low = 0;
   while (taken[low] === ALL) low++;

@@ -1,13 +1,13 @@
-/** The two objects that Synod offers, each alone and in words of its clients: a log of values and a decree. */
+/** Sequential specifications of what Synod offers its clients: a log of values, a decree, and a counter. */
 import type { Model, Recorded } from './check.ts';
 
-/** What a client asked of a log, with the answer. Values of different proposals differ. */
+/** An operation on a log, with its result. Every proposal must have a distinct value. */
 export type LogOp =
-  /** `slot` is the answer; undefined where the outcome is unknown. */
+  /** `slot` is the acknowledged slot; undefined if the outcome is unknown. */
   | { readonly kind: 'append'; readonly value: string; readonly slot: number | undefined }
   /**
-   * The values of the slots from `from` up to, not including, `next`, all of which are chosen. `end`, where the answer says it: no value that
-   * was acknowledged before is in that slot or above.
+   * A read of the slots from `from` up to but excluding `next`, all of which are chosen. If `end` is set, no previously
+   * acknowledged value is in that slot or above.
    */
   | {
       readonly kind: 'read';
@@ -18,32 +18,38 @@ export type LogOp =
     }
   | { readonly kind: 'end'; readonly end: number };
 
-/** A value where a read showed it. */
+/** A value that a read returned, and its slot. */
 export interface Shown {
   readonly slot: number;
   readonly value: string;
 }
 
-/** An operation on a log for the search: an append with every slot that it can be in. */
+/** A log operation prepared for the search, in which an append lists every slot that it may have taken. */
 export type PlacedOp =
   | Exclude<LogOp, { readonly kind: 'append' }>
   | { readonly kind: 'append'; readonly value: string; readonly slots: readonly number[] };
 
-/** A log: what is below `free` is chosen for ever. Slots without a value hold no-ops, sessions and second sendings. */
+/**
+ * The state of a log. All slots below `free` are chosen; those without a value hold no-ops, session openings or
+ * duplicates.
+ */
 export interface LogState {
   readonly free: number;
   readonly last: Place | undefined;
 }
 
-/** A value in its slot, behind all that are below it. Two logs with the same values have the same places. */
+/**
+ * A node in the linked list of a log's values. Nodes are interned, so logs with the same values share them and `id`
+ * identifies the whole list.
+ */
 interface Place extends Shown {
   readonly id: number;
   readonly before: Place | undefined;
 }
 
 /**
- * A log as a model. Nothing is believed of an answer: the slot that it names must still be free at the moment of the append, and every
- * read must show the value there.
+ * Returns the model of a log. An acknowledged slot is verified: it must still be free when the append takes effect, and
+ * every later read of it must show the value.
  */
 export function logModel(): Model<LogState, PlacedOp> {
   const places = new Map<string, Place>();
@@ -65,7 +71,7 @@ export function logModel(): Model<LogState, PlacedOp> {
             .map((slot) => ({ free: slot + 1, last: put(state.last, slot, op.value) }));
         case 'read':
           if (op.end !== undefined && endOf(state) > op.end) return [];
-          // Slots that were read are chosen: no value comes to them any more.
+          // The slots that were read are chosen, so no later append can use them.
           return isShown(state, op) ? [{ free: Math.max(state.free, op.next), last: state.last }] : [];
         case 'end':
           return endOf(state) > op.end ? [] : [state];
@@ -74,7 +80,7 @@ export function logModel(): Model<LogState, PlacedOp> {
   };
 }
 
-/** Appends in order of slots, and each read before the first append that it does not show. */
+/** Ranks appends by slot, and each read just before the first append that it does not show. */
 function rankOf(op: PlacedOp): number {
   if (op.kind === 'append') return Math.min(...op.slots);
   return (op.kind === 'end' ? op.end : Math.max(op.next, op.end ?? 0)) - 0.5;
@@ -98,8 +104,8 @@ function isShown({ last }: LogState, { from, next, entries }: Extract<PlacedOp, 
 }
 
 /**
- * A history of one log made ready for the search. An append with an unknown outcome can only be where some read shows its value. One that no
- * read shows is left out: no answer speaks of it, and it may never have happened.
+ * Prepares a log's history for the search. An append with an unknown outcome gets the slots in which reads show its
+ * value. If no read shows it, it is dropped, because it may never have happened.
  */
 export function placed(history: readonly Recorded<LogOp>[]): Recorded<PlacedOp>[] {
   const slotsOf = new Map<string, Set<number>>();
@@ -114,16 +120,20 @@ export function placed(history: readonly Recorded<LogOp>[]): Recorded<PlacedOp>[
   });
 }
 
-/** What a client asked of a decree. `chosen` is the answer; undefined where the outcome is unknown or, of a look, where nothing is chosen. */
+/**
+ * An operation on a decree, with its result. `chosen` is undefined if the outcome is unknown or, for a `look`, if
+ * nothing was chosen yet.
+ */
 export type DecreeOp =
   | { readonly kind: 'decide'; readonly value: string; readonly chosen: string | undefined }
   | { readonly kind: 'look'; readonly chosen: string | undefined };
 
-/** A decree: the first value that was proposed, for ever. */
+/** The model of a decree: the first proposal to take effect sets the value for ever. */
 export const DECREE: Model<string | undefined, DecreeOp> = {
   initial: undefined,
   key: (state) => (state === undefined ? '' : `=${state}`),
-  // What was chosen comes first, and who looked too early before it.
+  // Try the reads that saw nothing first, then the winning proposal, then the other proposals, then the remaining
+  // reads.
   rank: (op) => (op.kind === 'look' ? (op.chosen === undefined ? 0 : 3) : op.value === op.chosen ? 1 : 2),
   step(state, op) {
     if (op.kind === 'look') return op.chosen === state ? [state] : [];
@@ -132,14 +142,15 @@ export const DECREE: Model<string | undefined, DecreeOp> = {
   },
 };
 
-/** What a client asked of a counter. `value` is the answer; undefined where the outcome is unknown. */
+/** An operation on a counter. `value` is its result; undefined if the outcome is unknown. */
 export type CounterOp =
   | { readonly kind: 'add'; readonly by: number; readonly value: number | undefined }
   | { readonly kind: 'get'; readonly value: number };
 
 /**
- * A counter that only grows, so answers tell their order. It must pass through every value that an answer in `history` names. So an
- * addition of unknown outcome is not tried where it would step over one: the search would go through all sets of such additions in vain.
+ * Returns the model of a counter that only grows, so results reveal the order. The counter must pass through every
+ * value seen in `history`, so an addition with an unknown outcome is not tried if it would skip one. Otherwise the
+ * search would try all subsets of such additions in vain.
  */
 export function counterModel(history: readonly Recorded<CounterOp>[]): Model<number, CounterOp> {
   const named = history.flatMap(({ op }) => {

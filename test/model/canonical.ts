@@ -1,19 +1,22 @@
 /**
- * A machine's state as a text: two machines with the same text do the same from here on. It reads private fields, which the copy
- * that the checker runs has as plain ones (`copy.ts`).
+ * Serializes a state machine's state, so that two machines with equal text behave the same from then on. This reads
+ * private fields, which copy.ts turns into public ones in the copy that the checker runs.
  */
 
-/** Times begin here, so that a time is told from any other number by its size. Milliseconds. */
+/**
+ * The start of model time, in milliseconds. It is large so that timestamps can be told from other numbers by their
+ * size.
+ */
 export const TIME_BEGIN = 1e12;
-/** One tick: longer than every timer, so that a tick fires all that run. Milliseconds. */
+/** The length of one tick, in milliseconds. It is longer than every timer, so a tick fires all pending timers. */
 export const TIME_JUMP = 1e9;
 const TIME_MIN = 1e11;
 
 /**
- * What never decides anything in these worlds:
- * - what is given and never changes, and what is scratch of one step;
- * - when an owner was last heard, with a grace of 0; heartbeats, which reach nobody; the probe, which is switched off;
- * - positions in the journal and what counts them: what they lead to is in the key of the journal itself (`nodes.ts`).
+ * Fields left out of the state, because they never affect behaviour in these worlds:
+ * - constant options and ports, and scratch data of a single step;
+ * - when a leader was last seen (the grace period is 0), heartbeats (never delivered) and the probe (switched off);
+ * - journal positions and their counters, because the journal's contents are in the node's key already (nodes.ts).
  */
 const IGNORED = new Set([
   ...['$options', '$quorum', 'options', 'quorum', 'noOp', '$ports', '$journal', '$cut', '$perform', '$endTurn'],
@@ -21,17 +24,17 @@ const IGNORED = new Set([
   ...['$lastSeen', '$beat', '$tickAt', '$probe', '$trimAt', '$dirty', '$compactAt'],
   // Limits that these worlds never reach.
   ...['$voteMemory', '$refusedForSpaceAt', '$measuredBytes'],
-  // What acceptors pass on only with `fetched`, which no learner hears here.
+  // Acceptors send this only in `fetched` messages, which no learner receives here.
   'chosenAt',
-  // What a proposal carries for people.
+  // Diagnostic fields of a proposal.
   ...['lastSlot', 'earlierSlot', 'rounds', 'cameAsRetry', '$watched', 'watched', '$preparedAt'],
   ...['$position', 'position', 'index', 'oldVotesVersion', '$loadId', 'trimmedBelow', 'totals'],
 ]);
 
 /**
- * The text of a value. Times become `<`, `=` or `>`: past, now, to come; every timer is shorter than a jump, so more than that
- * cannot be told apart by anything that follows. Maps and sets are sorted: the order of arrival decides only the order of what
- * is sent, and the network keeps none.
+ * Returns the canonical text of a value. A timestamp becomes `<`, `=` or `>` (past, now, future): every timer is
+ * shorter than a tick, so finer differences have no effect. Maps and sets are sorted, because their order only affects
+ * the order of sending, which the network does not preserve.
  */
 export function canonical(value: unknown, now = TIME_BEGIN): string {
   const seen = new Map<object, number>();
@@ -51,7 +54,7 @@ export function canonical(value: unknown, now = TIME_BEGIN): string {
         .join()}}`;
     if (v instanceof Set) return `{${[...v].map(visit).sort().join()}}`;
     const fields = v as Record<string, unknown>;
-    // Queues, by what they hold: the items before the head are gone.
+    // Serialize a queue by its contents only, skipping the consumed items before its head.
     if (Array.isArray(fields['$items']) && typeof fields['$head'] === 'number')
       return `[${fields['$items'].slice(fields['$head']).map(visit).join()}]`;
     const names = Object.keys(fields).filter((name) => !IGNORED.has(name));
@@ -63,7 +66,7 @@ export function canonical(value: unknown, now = TIME_BEGIN): string {
   return visit(value);
 }
 
-/** Batches and ballots never change, so whether two are one object means nothing. */
+/** Whether the object is a batch or a ballot. Those are immutable, so their object identity does not matter. */
 function isPlainValue(v: object): boolean {
   return 'bytes' in v || 'incarnation' in v;
 }

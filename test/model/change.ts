@@ -1,12 +1,15 @@
 /**
- * Searches a log through changes of the acceptors (R17), one configuration at a time. That loses nothing: a closed acceptor does not change
- * (which is checked), and nothing goes from a later configuration to an earlier one. So a history can be reordered: first all that happens
- * in one configuration, then all that happens in the next. And a member does nothing in a log before it has inherited it, so it may as
- * well have its inheritance from the start.
+ * Model-checks a log across reconfigurations (R17), one configuration at a time. This misses no history: a closed
+ * acceptor never changes (which is checked), and no message goes from a later configuration to an earlier one, so any
+ * history can be reordered to finish one configuration before the next. Also, a member does nothing in a log before it
+ * has inherited it, so it can be given its inherited records from the start.
  *
- *   search ─▶ in every state: close all ─▶ every set of sources ─▶ inheritances, by what is chosen ─▶ search every way to share them out
+ * 1. Search all states of a configuration.
+ * 2. In each state, close all acceptors and compute what a new member inherits from each sufficient set of them.
+ * 3. Group these inheritances by the chosen values, and search the next configuration with every assignment of them to
+ * members.
  *
- * It ends when no search finds a new inheritance. Then chains of any length are covered.
+ * The search ends when no new inheritance appears, which covers chains of reconfigurations of any length.
  */
 import { fromClosed, fromComplete } from '../../shared/paxos/acceptor/inheritance.ts';
 import type { Window } from '../../shared/paxos/acceptor/inheritance.ts';
@@ -26,21 +29,24 @@ import type { World } from './world.ts';
 
 export interface Change extends Pick<World, 'name' | 'about' | 'sometimes' | 'isLarge'> {
   readonly first: World;
-  /** Every configuration after the first. */
+  /** The world used for every configuration after the first. */
   readonly later: World;
-  /** Changes after which the search goes on. What is inherited in one more change is still checked. */
+  /**
+   * Maximum number of reconfigurations to search through. The inheritances of one further reconfiguration are still
+   * checked.
+   */
   readonly changesMax: number;
 }
 
-/** By slot. */
+/** One value per slot; undefined where there is none. */
 type Values = readonly (string | undefined)[];
 type Inheritance = readonly AcceptorRecord[];
 
-/** All that a member may inherit when these values are chosen. */
+/** All the sets of records that a new member may inherit when the values in `chosen` are chosen. */
 interface Legacy {
   readonly chosen: Values;
   readonly inheritances: Map<string, Inheritance>;
-  /** The fewest changes that lead here, and such a history. */
+  /** The smallest number of reconfigurations that leads here, and one such history. */
   readonly changes: number;
   readonly history: () => Promise<string[]>;
 }
@@ -52,7 +58,7 @@ interface Ending {
   readonly chosen: Values;
 }
 
-/** No world here has more. */
+/** The maximum number of slots in any of these worlds. */
 const SLOTS = 4;
 const TIP = { kind: 'question', from: 'learner', message: { kind: 'tip?', log: LOG, id: 1 } } as const;
 
@@ -86,7 +92,7 @@ export async function searchChange(change: Change, options: RunOptions): Promise
 }
 
 class Chain {
-  /** Over all searches; `depth`: of the deepest. */
+  /** Totals over all searches, except `depth`, which is the maximum. */
   readonly sums = { states: 0, depth: 0, moves: 0, locals: 0, messages: 0 };
   readonly met = new Map<string, number>();
   isExhausted = true;
@@ -109,7 +115,9 @@ class Chain {
     }
   }
 
-  /** Searches the next configuration with every choice of inheritances that is new. */
+  /**
+   * Searches the next configuration once for each assignment of inheritances to members that has not been searched yet.
+   */
   async #shareOut(key: string, legacy: Legacy): Promise<void> {
     const { first, later } = this.#change;
     const asked = [...first.proposers, ...later.proposers].flatMap(({ asks }) => asks.flat());
@@ -117,7 +125,7 @@ class Chain {
     for (const keys of choicesOf([...legacy.inheritances.keys()], later.quorum.size - later.down)) {
       if (this.#searched.has(`${key} ${keys.join()}`) || !this.isExhausted) continue;
       this.#searched.add(`${key} ${keys.join()}`);
-      // Those that are down have nothing to say but what they inherited.
+      // Acceptors that are down never act and only hand over what they inherited, so give them the first inheritance.
       const all = [...keys, ...new Array<string>(later.down).fill(keys[0] as string)];
       const inherited = all.map((each) => legacy.inheritances.get(each) as Inheritance);
       if (new Set(inherited.flatMap((each) => valuesIn(each)[0] ?? [])).size > 1)
@@ -171,7 +179,7 @@ class Chain {
     return search;
   }
 
-  /** From every set of closed acceptors that is enough. */
+  /** Computes and records the inheritance from every set of closed acceptors that forms both kinds of quorum. */
   async #inherit({ quorum }: World, pages: readonly Promised[], from: Omit<Legacy, 'inheritances'>): Promise<void> {
     const key = from.chosen.join();
     const legacy = this.#legacies.get(key) ?? { ...from, inheritances: new Map<string, Inheritance>() };
@@ -187,15 +195,16 @@ class Chain {
   }
 
   /**
-   * A member may copy from a complete one at any moment. It is searched as if it had that from the start, when a watermark of this
-   * configuration is not true yet; so that is left out.
+   * Covers members that copy the log from a complete member of their own configuration, which can happen at any time.
+   * The search gives them the copy from the start, when a watermark reached in this configuration is not yet true, so
+   * the watermark is capped.
    */
   async #copy(pages: readonly Promised[], earlier: Legacy): Promise<void> {
     for (const page of pages) {
       const watermark = Math.min(page.watermark, earlier.chosen.indexOf(undefined));
       const records = recordsOf(fromComplete({ ...page, watermark }, 0, Infinity));
       if (page.votes.some(({ ballot }) => !isInherited(ballot))) this.#mark('a member copies a later vote');
-      // A log grows with each copy, so a search that must end only checks them.
+      // Each copy can make the log longer, so a bounded search only checks copies and does not continue from them.
       if (this.#change.changesMax === Infinity) await this.#add(earlier, records);
       else await checkHeir(records, earlier.chosen, this.#change.later);
     }
@@ -218,7 +227,10 @@ class Chain {
   }
 }
 
-/** Closes an acceptor in this state, and returns what it hands over. Throws if it still answers anybody else. */
+/**
+ * Closes an acceptor in the given state and returns the votes that it hands over. Throws if the closed acceptor still
+ * answers proposers or readers.
+ */
 async function closedPage({ network, cast }: Search, local: Local): Promise<Promised> {
   const node = await local.table.nodeAt(local);
   if (!(node instanceof AcceptorInWorld)) throw new Error('only acceptors close');
@@ -227,7 +239,7 @@ async function closedPage({ network, cast }: Search, local: Local): Promise<Prom
     if (answer?.kind === 'reply' && answer.message.kind === 'promised') return answer.message;
     throw new Error('R17: an acceptor hands over nothing');
   };
-  // As a complete member it hands over the same as when it is closed.
+  // The acceptor must hand over the same data before closing (as a complete member) and after.
   const page = await handOver();
   await node.answers({ kind: 'close' });
   for (const { to, body } of network.packets) {
@@ -240,7 +252,10 @@ async function closedPage({ network, cast }: Search, local: Local): Promise<Prom
   return page;
 }
 
-/** Throws unless a member with this inheritance has all that is chosen, tells readers of it, and lets no learner learn from it. */
+/**
+ * Checks a member that starts with these inherited records: it must hold every chosen value and report it to readers,
+ * and a learner must not count inherited values as votes.
+ */
 async function checkHeir(records: Inheritance, chosen: Values, { quorum }: World): Promise<void> {
   const heir = new AcceptorInWorld(false, records);
   const [answer] = await heir.answers(TIP);
@@ -263,8 +278,9 @@ async function checkHeir(records: Inheritance, chosen: Values, { quorum }: World
 }
 
 /**
- * In whatever state a proposer or a learner goes on in the next configuration, it has no promise and no vote there. So one answer, which
- * is no quorum, must not make it send a value at a ballot that needs promises, or say that something is chosen.
+ * Checks that a proposer or learner, from any state, enters the next configuration without earlier promises or votes. A
+ * single reply is not a quorum, so it must not make the node send an Accept that needs phase 1, or report a value as
+ * chosen.
  */
 async function checkConfigured({ cast, network }: Search): Promise<void> {
   const configured = cast.deeds.id({ kind: 'configured' });
@@ -311,7 +327,7 @@ function textOf(values: Values): string {
   );
 }
 
-/** All ways to take so many of these, each any number of times, in their order. */
+/** Returns all combinations with repetition of `count` keys. */
 function choicesOf(keys: readonly string[], count: number): string[][] {
   if (count === 0) return [[]];
   return keys.flatMap((key, at) => choicesOf(keys.slice(at), count - 1).map((rest) => [key, ...rest]));

@@ -1,9 +1,12 @@
-/** What a node may do by itself with what was sent to it: all silent steps, and every way to say something after them. */
+/**
+ * Computes everything that one node can do with the messages sent to it so far: all silent steps (which send nothing),
+ * and every step after them that sends a message.
+ */
 import type { Claim } from './deeds.ts';
 import type { Local, Step } from './locals.ts';
 import type { Network } from './network.ts';
 
-/** Silent steps, and one that says something. */
+/** A sequence of silent steps followed by one step that sends messages. */
 export interface Emission {
   readonly to: Local;
   readonly deeds: readonly number[];
@@ -13,7 +16,10 @@ export interface Emission {
 
 export interface Closure {
   readonly emissions: readonly Emission[];
-  /** What is told to a client or applied: nobody else hears of it, but it must be true. Each once, by its shortest way. */
+  /**
+   * The values that the node reports as chosen. Other nodes never see these claims, but they must be true. Each is
+   * listed once, with its shortest path.
+   */
   readonly claims: readonly { readonly claim: Claim; readonly deeds: readonly number[] }[];
   readonly marks: readonly string[];
   readonly broken: { readonly complaint: string; readonly deeds: readonly number[] } | undefined;
@@ -22,7 +28,7 @@ export interface Closure {
 export class Closures {
   readonly #network: Network;
   readonly #step: (place: number, local: Local, deed: number) => Promise<Step>;
-  /** By place, then by state and by what was sent there. */
+  /** Cached closures: by node index, then by the node's state and the messages sent to it. */
   readonly #known: Map<string, Closure>[] = [];
 
   constructor(network: Network, step: (place: number, local: Local, deed: number) => Promise<Step>) {
@@ -38,7 +44,7 @@ export class Closures {
     return closure;
   }
 
-  /** Breadth first, so that the ways are the shortest. */
+  /** Explores breadth first, so that the recorded paths are the shortest. */
   async #compute(place: number, start: Local, heard: readonly number[]): Promise<Closure> {
     const emissions = new Map<string, Emission>();
     const claims: { claim: Claim; deeds: readonly number[] }[] = [];
@@ -55,7 +61,7 @@ export class Closures {
         if (step.complaint !== undefined || step.isBeyond) continue;
         for (const claim of step.claims) claims.push({ claim, deeds });
         const packets = this.#network.packetsAt(place, step);
-        // What changes nothing here is said at once elsewhere (`Search.answersIn`).
+        // Skip steps that leave the node unchanged; `Search.answersIn` sends their replies immediately.
         if (step.to === local && step.claims.length === 0) continue;
         if (packets.length > 0) {
           const key = `${step.to.id} ${packets.join()}`;

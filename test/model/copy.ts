@@ -1,16 +1,19 @@
 /**
- * Makes the copy of the source that the checker runs: the shipped files, transpiled, in which a private field `#x` is the plain
- * field `$x`, so that states can be read and compared; and, for a negative control, with one planted edit.
+ * Makes the copy of the source that the checker runs. Files are transpiled so that each private field `#x` becomes a
+ * public `$x`, which lets the checker read and compare states. The copy may also contain one injected bug.
  */
 import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import ts from 'typescript';
 import { plant, ROOT, sourcesFrom, writeCopy, type Fault, type Sources } from '../sim/sources.ts';
 
-/** What runs in a copy. */
+/** Returns the source files that a copy of the checker needs. */
 export const modelSources = (): Sources => sourcesFrom('test/model/run.ts');
 
-/** Returns the folder of the copy, below `dist` so that packages resolve; `remove` it when done. Throws when the edit's text is gone. */
+/**
+ * Writes a copy into a directory under `dist`, where its imports find node_modules. Call `remove` when done. Throws if
+ * the bug's edit does not match the source.
+ */
 export function makeCopy(fault?: Fault): { readonly folder: string; readonly remove: () => void } {
   const sources = modelSources();
   const planted = new Map([...sources, ...(fault === undefined ? [] : plant(sources, fault))]);
@@ -20,7 +23,7 @@ export function makeCopy(fault?: Fault): { readonly folder: string; readonly rem
   return { folder, remove: () => rmSync(folder, { recursive: true, force: true }) };
 }
 
-/** By source text: copies differ in few files. */
+/** Cache of transpiled code by source text, because copies differ in only a few files. */
 const transpiled = new Map<string, string>();
 
 function transpileOnce(text: string): string {
@@ -40,7 +43,7 @@ function transpile(text: string): string {
   }).outputText;
 }
 
-/** `#x` → `$x`, in the syntax tree: no text in a string or a comment is touched, and nothing else changes. */
+/** Renames `#x` to `$x` in the syntax tree, so that strings and comments are not touched. */
 const openPrivateNames: ts.TransformerFactory<ts.SourceFile> = (context) => (file) => {
   const visit = (node: ts.Node): ts.Node =>
     ts.isPrivateIdentifier(node)

@@ -1,6 +1,7 @@
 /**
- * Every short history of one learner's replica that carries named counters: it applies, pauses in a long command, saves, drops old entries,
- * ends at any moment, loses a row, and takes copies from other learners. A state is reached again by doing its deeds again.
+ * Explores every short history of one learner's replica with the counters state machine. The replica applies slots,
+ * pauses in a long command, saves, drops old entries, crashes, loses a row, and copies from other learners. A state is
+ * recreated by replaying the actions that led to it.
  */
 import { Batch } from '../../shared/base/batch.ts';
 import { SynodError, messageOf } from '../../shared/base/errors.ts';
@@ -19,18 +20,18 @@ const LOG = 'counters';
 const CLIENT = '1'.repeat(32);
 const BALLOT = { round: 1, proposer: 1, incarnation: '1'.repeat(16), kind: 1 } as const;
 const IDENTITY = { cluster: 'c', learner: '1', disk: 'd' };
-/** Slots between two digests, so that so short a log has several. */
+/** Slots between two digests; small, so that this short log has several. */
 const BLOCK = 2;
 
 function command(sequence: number, payload: object): Entry {
   return { kind: 'command', client: CLIENT, session: 0, sequence, acknowledged: 0, payload: encodeJson(payload) };
 }
 
-/** The log; for each slot what the counters are after it, and the result of its command. */
+/** The log's entries, each with the expected counters after it and the expected result of its command. */
 const SLOTS: readonly { readonly entry: Entry; readonly after: object; readonly result?: object }[] = [
   { entry: { kind: 'open-session', client: CLIENT }, after: {} },
   { entry: command(1, { add: 'a' }), after: { a: 1 }, result: { done: true, value: 1 } },
-  // It was sent again, and chosen twice.
+  // A retry of the previous command that was chosen a second time.
   { entry: command(1, { add: 'a' }), after: { a: 1 } },
   { entry: command(2, { set: 'a', to: 5, from: 3 }), after: { a: 1 }, result: { done: false, value: 1 } },
   { entry: command(3, { add: 'b', by: 2 }), after: { a: 1, b: 2 }, result: { done: true, value: 2 } },
@@ -39,10 +40,10 @@ const SLOTS: readonly { readonly entry: Entry; readonly after: object; readonly 
 
 type Deed =
   | { readonly kind: 'apply' | 'save' | 'drop' | 'sweep' | 'check' | 'restart' | 'lose a row' }
-  /** `half`: the copy breaks off. */
+  /** With `half`, the copy is abandoned after half of its rows. */
   | { readonly kind: 'copy'; readonly from: number; readonly half: boolean };
 
-/** What another learner sends. */
+/** A copy of the log as another learner would send it. */
 interface Source {
   readonly header: CopyHeader;
   readonly rows: readonly CopiedRow[];
@@ -61,7 +62,7 @@ function* applying(store: Replica, slot: number): Generator<void, void> {
   yield* store.apply({ log: LOG, first: slot, ballot: BALLOT, batch: Batch.of([encodeEntry(entry)]) });
 }
 
-/** A store with its history. */
+/** A replica under test, with what has happened to it so far. */
 class Learner {
   readonly marks = new Set<string>();
   readonly #sources: readonly Source[];
@@ -71,7 +72,7 @@ class Learner {
   #restarts = 0;
   #copies = 0;
   #isDamaged = false;
-  /** Results since the start of the process. */
+  /** The slots whose results were reported since the last restart. */
   #results = new Set<number>();
 
   constructor(sources: readonly Source[]) {
@@ -98,7 +99,7 @@ class Learner {
     if (this.#restarts === 0) deeds.push({ kind: 'restart' });
     if (this.#isDamaged) deeds.push({ kind: 'check' });
     else deeds.push({ kind: 'lose a row' });
-    // A learner copies a log while nothing of it is being applied.
+    // A learner copies a log only while it is not applying a slot of that log.
     if (this.#running === undefined && this.#copies === 0)
       for (const from of this.#sources.keys())
         if ((this.#sources[from]?.header.next ?? 0) > next || this.#isStopped)
@@ -180,7 +181,10 @@ class Learner {
     return [...this.#store.stopped()].length > 0;
   }
 
-  /** Throws if the store says what is not so. `digests`: those of a learner that applied every slot, by slot. */
+  /**
+   * Throws if the replica's state is wrong. `digests` are the reference digests, by slot, of a learner that applied
+   * every slot.
+   */
   judge(digests: readonly (Uint8Array | undefined)[]): void {
     const { first, next } = this.#progress;
     if (first > 0) this.marks.add('entries are dropped');
@@ -190,7 +194,7 @@ class Learner {
       try {
         this.#compare(first, next, digests);
       } catch (error) {
-        // Damage was found just now.
+        // An error is expected if this read has just detected the injected damage.
         if (!this.#isDamaged || [...this.#store.stopped()].length === 0) throw error;
       }
     }
@@ -204,7 +208,7 @@ class Learner {
     };
     const given = JSON.stringify(Object.fromEntries(found.map(({ name, value }) => [name, value])));
     const wanted = JSON.stringify(SLOTS[next - 1]?.after ?? {});
-    // A row that is gone is noticed by the next check.
+    // After a row was lost, the counters may be wrong until the next integrity check notices it.
     if (given !== wanted && !this.#isDamaged)
       throw new Error(`before slot ${next} the counters are ${given}, not ${wanted}`);
     const entries = this.#store.read(LOG, first, { slots: 100, bytes: 1e9 });
@@ -215,7 +219,7 @@ class Learner {
       throw new Error(`the digest at slot ${next} is not that of the others`);
   }
 
-  /** Two learners with the same key do the same from here on. */
+  /** Returns a key for the state: two learners with equal keys behave the same from here on. */
   key(): string {
     const rows: string[] = [];
     this.#disk.damage((key, value) => {
@@ -232,12 +236,12 @@ export interface StoreReport {
   readonly states: number;
   readonly depth: number;
   readonly moves: number;
-  /** What happened, and after how many deeds at first. */
+  /** The coverage events reached, each with the number of actions after which it first happened. */
   readonly met: ReadonlyMap<string, number>;
   readonly violation: { readonly complaint: string; readonly trace: readonly string[] } | undefined;
 }
 
-/** What must have happened, or the search proves little. */
+/** Coverage events that the search must reach to be meaningful. */
 export const SOMETIMES = [
   'a long command pauses',
   'entries are dropped',
@@ -247,7 +251,10 @@ export const SOMETIMES = [
   'the end is reached',
 ];
 
-/** The copies that learners send which are at these slots, with all entries and with the latest only; and the digests of all slots. */
+/**
+ * Builds the reference data: the digest after each slot, and two copies that other learners could send, an early one
+ * with all entries and a final one with old entries dropped.
+ */
 async function others(): Promise<{ sources: Source[]; digests: (Uint8Array | undefined)[] }> {
   const sources: Source[] = [];
   const digests: (Uint8Array | undefined)[] = [undefined];
@@ -265,7 +272,7 @@ async function others(): Promise<{ sources: Source[]; digests: (Uint8Array | und
   return { sources, digests };
 }
 
-/** Tries every history of up to so many deeds. */
+/** Explores every history of at most `deedsMax` actions. */
 export async function searchStores(deedsMax: number): Promise<StoreReport> {
   const { sources, digests } = await others();
   const seen = new Set<string>();

@@ -1,31 +1,36 @@
-/** What may happen next in a world, and what comes of it: the words between the nodes and the search. */
+/**
+ * The types shared by the nodes and the search: the actions ("deeds") that can happen to a node, and their outcomes.
+ */
 import type { FromAcceptor, ToAcceptor, ToLearner } from '../../shared/paxos/messages.ts';
 
-/** One value in one slot, as the checker notes it: what was asked for, voted, told. */
+/** The content of a message, or of an entry in the checker's record. */
 export type Body =
   | ToAcceptor
   | FromAcceptor
   | ToLearner
-  /** Of the record alone: a client asked this proposer for the value. */
+  /** Not a message, only an entry in the record: a client asked this proposer to propose the value. */
   | { readonly kind: 'asked'; readonly value: string };
 
-/** A place for a node: acceptors come first, then proposers, then learners. `all`: every acceptor. `record`: nobody. */
+/** The destination of a message: a node's index, 'all' for every acceptor, or 'record' for the checker's record. */
 export type Place = number | 'all' | 'record';
 
-/** Something that happens to one node. `from` is the position of the sender among its kind. */
+/** An action that happens to one node. `from` is the sender's position among the nodes of its role. */
 export type Deed =
   | { readonly kind: 'hear'; readonly from: number; readonly body: Body }
   /** A client asks for the value, as a decree or in the log. */
   | { readonly kind: 'ask'; readonly value: string; readonly protocol: 'basic' | 'multi' | 'fast' }
-  /** Every timer that runs has run out. */
+  /** Time advances until every pending timer has fired. */
   | { readonly kind: 'tick' }
   /** A learner asks to have the slots [0, to) finished. */
   | { readonly kind: 'finish'; readonly to: number }
-  /** A proposer or a learner goes on in the next configuration (`change.ts`). */
+  /** A proposer or learner switches to the next configuration (see change.ts). */
   | { readonly kind: 'configured' }
   /** The journal reports what was written as synced. */
   | { readonly kind: 'sync' }
-  /** The process dies and starts again. `keeps`: what was written and not yet synced is on the disk; `higher`: the new incarnation. */
+  /**
+   * The process crashes and restarts. With `keeps`, unsynced writes survive. `higher` says whether a proposer's new
+   * incarnation sorts above its old one.
+   */
   | { readonly kind: 'restart'; readonly keeps: boolean; readonly higher: boolean };
 
 export interface Out {
@@ -33,21 +38,24 @@ export interface Out {
   readonly body: Body;
 }
 
-/** What a proposer or a learner says of a slot; the checker compares it with the votes that were really sent. */
+/**
+ * A proposer's or learner's report that a value is chosen in a slot. The checker compares it with the votes actually
+ * sent.
+ */
 export interface Claim {
   readonly who: string;
   readonly slot: number;
   readonly value: string;
 }
 
-/** What one deed brought about at one node. */
+/** The result of one action at one node. */
 export interface Outcome {
   readonly outs: readonly Out[];
   readonly claims: readonly Claim[];
-  /** What of the things that should happen sometimes has happened. */
+  /** The coverage events that this action reached. */
   readonly marks: readonly string[];
-  /** A broken assertion, or a rule that the node broke by itself. */
+  /** The message of a failed assertion, or of a rule violation that is visible at this node alone. */
   readonly complaint: string | undefined;
-  /** It needs more ballots than the world allows: the search does not go there. */
+  /** True if the action uses more ballots than the world allows, so the search does not continue from it. */
   readonly isBeyond: boolean;
 }

@@ -1,4 +1,7 @@
-/** A journal in memory whose syncs are deeds of the search. A crash loses what was not synced, or keeps it. */
+/**
+ * An in-memory journal whose syncs are separate actions of the search. A crash either loses or keeps the unsynced
+ * entries.
+ */
 import type { Journal } from '../../shared/journal/port.ts';
 
 export class ModelJournal implements Journal {
@@ -15,7 +18,7 @@ export class ModelJournal implements Journal {
   readonly #entries: Uint8Array[];
   #reads = 0;
 
-  /** Continues what a disk holds, all of it synced. */
+  /** Opens a journal with these entries, all of them already synced. */
   constructor(entries: readonly Uint8Array[]) {
     this.#entries = [...entries];
     this.synced = this.newest;
@@ -29,12 +32,12 @@ export class ModelJournal implements Journal {
     return this.synced === this.newest;
   }
 
-  /** Everything written. */
+  /** All entries, synced or not. */
   get all(): readonly Uint8Array[] {
     return this.#entries;
   }
 
-  /** What a loss of power leaves for certain. */
+  /** The entries that are certain to survive a power loss. */
   get durable(): readonly Uint8Array[] {
     return this.#entries.slice(0, this.synced + 1);
   }
@@ -61,7 +64,7 @@ export class ModelJournal implements Journal {
     return Infinity;
   }
 
-  /** How many reads began since this was last asked. */
+  /** Returns the number of reads started since the previous call. */
   takeReads(): number {
     const reads = this.#reads;
     this.#reads = 0;
@@ -77,7 +80,7 @@ export class ModelJournal implements Journal {
   }
 
   idle(): void {
-    // It needs no sync marks.
+    // This journal writes no sync marks.
   }
 
   close(): Promise<void> {

@@ -1,7 +1,8 @@
 /**
- * The world `tiny` beside the public TLA+ model MCPaxosTiny (tlaplus/Examples, PaxosHowToWinATuringAward): two ballots, two values,
- * three acceptors, no symmetry. There a state is the set of messages 1a, 1b, 2a, 2b: all else follows from it. So is the image
- * of a state here: what was sent, with proposers, clients and copies for each receiver left out.
+ * Compares the world `tiny` with the public TLA+ model MCPaxosTiny (tlaplus/Examples, PaxosHowToWinATuringAward): two
+ * ballots, two values, three acceptors, no symmetry. A TLA+ state is determined by its set of 1a, 1b, 2a and 2b
+ * messages. So each state here is mapped to its "image": the messages sent, ignoring proposers, clients and
+ * per-receiver copies.
  */
 import { compareBallots, formatBallot, type Ballot } from '../../shared/paxos/ballot.ts';
 import type { Packet } from './record.ts';
@@ -9,14 +10,17 @@ import { valuesIn } from './record.ts';
 import { Search, type Result } from './search.ts';
 import type { World } from './world.ts';
 
-/** States of MCPaxosTiny, as its manifest says. */
+/** The number of states of MCPaxosTiny, according to its manifest. */
 export const TLA_PAXOS_TINY = 3_921;
 
 export interface Comparison {
   readonly result: Result;
-  /** Different images, all of them. */
+  /** The number of distinct images. */
   readonly images: number;
-  /** Different images without promises of a ballot that report a vote at that ballot or above. */
+  /**
+   * The number of distinct images after removing repeated promises, which report a vote at or above their own ballot.
+   * This is the count to compare with MCPaxosTiny.
+   */
   readonly common: number;
 }
 

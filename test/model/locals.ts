@@ -1,7 +1,7 @@
 /**
- * The states of single nodes. A world has few of them, and many combinations: each is made once, by the machine itself, and what
- * a deed leads to is computed once and then looked up. A node's state is made again by its own history, from a fresh machine: no
- * machine is ever cloned.
+ * The states of single nodes ("locals"). A world has few of these and many combinations of them, so each transition is
+ * computed once by the production state machine and then cached. Machines are never cloned: a state is recreated by
+ * replaying its history on a new one.
  */
 import { canonical } from './canonical.ts';
 import type { Deed, Outcome } from './deeds.ts';
@@ -10,25 +10,25 @@ import type { ModelNode } from './nodes.ts';
 export interface Local {
   readonly id: number;
   readonly table: LocalTable;
-  /** How it was reached first. */
+  /** The state, and the action, by which this state was first reached. */
   readonly parent: Local | undefined;
   readonly deed: number;
-  /** What may happen by itself, as deeds. */
+  /** Ids of the actions that are possible in this state, other than receiving a message. */
   readonly offers: readonly number[];
-  /** By deed; what was never tried is missing. */
+  /** Cached transitions by action id; untried actions have no entry. */
   readonly next: Step[];
-  /** By permutation of the acceptors (`symmetry.ts`). */
+  /** The corresponding state under each permutation of the acceptors (see symmetry.ts). */
   readonly mirrored: Local[];
 }
 
 export interface Step extends Outcome {
   readonly to: Local;
-  /** The packets of `outs`, by the place of the node. */
+  /** Cached packet ids for `outs`, by the index of the sending node. */
   readonly packets: (readonly number[] | undefined)[];
   isChecked: boolean;
 }
 
-/** All deeds of a world, numbered. */
+/** Assigns a number to each distinct action of a world. */
 export class Deeds {
   readonly all: Deed[] = [];
   readonly #ids = new Map<string, number>();
@@ -45,7 +45,7 @@ export class Deeds {
   }
 }
 
-/** The states of nodes of one kind, which differ in nothing but their place. */
+/** The known states of one kind of node, shared by nodes that differ only in their index. */
 export class LocalTable {
   readonly all: Local[] = [];
   readonly #byKey = new Map<string, Local>();
@@ -70,14 +70,14 @@ export class LocalTable {
     return local;
   }
 
-  /** A node of its own in this state. */
+  /** Returns a new node in the given state, by replaying its history. */
   async nodeAt(local: Local): Promise<ModelNode> {
     const node = this.#create();
     for (const past of historyOf(local)) await node.do(this.#deeds.get(past));
     return node;
   }
 
-  /** What the deed leads to, by the machine. */
+  /** Returns the transition for an action, running the state machine unless it is cached. */
   async step(from: Local, deed: number): Promise<Step> {
     const known = from.next[deed];
     if (known !== undefined) return known;

@@ -1,4 +1,7 @@
-/** `npm run model`: every state of small worlds that are made of the shipped machines. */
+/**
+ * The model checker's command line (`npm run model`). It explores every state of small clusters of the production state
+ * machines.
+ */
 import { makeCopy } from './copy.ts';
 import { PLANTED_IN_MODEL } from './planted.ts';
 import type * as Run from './run.ts';
@@ -7,19 +10,19 @@ type Report = Run.Report;
 
 const HELP = `usage: npm run model -- [--world NAME] [--all] [--fault TEXT] [--max-states N] [--no-symmetry] [--json] [--list]
 
-Searches every state of small worlds: the shipped proposers, acceptors and learners, with every order, loss and duplication of
+Searches every state of small clusters ("worlds") of the production proposers, acceptors and learners, with every order, loss and duplication of
 messages, every timeout, and crashes. A violation is shown with a shortest history.
-  --world NAME     this world alone; may be given again
-  --all            the large worlds too, which take long
-  --fault TEXT     plants the mistake whose name begins with the text: a violation must be found (negative control)
-  --max-states N   ends a world that has more states (default 20000000)
-  --no-symmetry    keeps states apart that differ only in the order of the acceptors
-  --compare        counts the images of world tiny that the public model MCPaxosTiny has
-  --list           names the worlds and the faults
+  --world NAME     search only this world; may be repeated
+  --all            also search the large worlds, which take long
+  --fault TEXT     inject the bug whose name begins with the text; the search must then find a violation
+  --max-states N   stop searching a world after N states (default 20000000)
+  --no-symmetry    do not merge states that differ only in the order of the acceptors
+  --compare        check that world tiny has as many message sets as the TLA+ model MCPaxosTiny has states
+  --list           list the worlds and the injected bugs
   --json           one line of JSON at the end
 
 example: npm run model -- --world basic --fault "a vote below"
-exit: 0 nothing was broken, 1 a violation, 2 a wrong flag, 3 not exhausted, or something that should happen never did`;
+exit: 0 no violation, 1 a violation, 2 a wrong flag, 3 the search was incomplete or missed a required coverage event`;
 
 interface Options {
   worlds: string[];
@@ -146,6 +149,6 @@ async function main(): Promise<number> {
   return reports.every((report) => report.isExhausted && report.never.length === 0) ? 0 : 3;
 }
 
-// Whoever reads has seen enough, as `head` has.
+// Exit quietly when standard output is closed, for example by `head`.
 process.stdout.on('error', () => process.exit(141));
 process.exitCode = await main();

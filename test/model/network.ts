@@ -1,6 +1,6 @@
 /**
- * The network: a set of messages that only grows. Each may be delivered at any time, again and again, in any order, or never;
- * so loss, duplication and delay need no deeds of their own, and sending again what was sent changes nothing.
+ * The network, modelled as a set of messages that only grows. Any message may be delivered at any time, repeatedly, or
+ * never. Loss, duplication and delay therefore need no actions of their own, and resending a message changes nothing.
  */
 import { canonical } from './canonical.ts';
 import type { Out } from './deeds.ts';
@@ -10,7 +10,7 @@ import type { Cast, World } from './world.ts';
 
 export class Network {
   readonly packets: Packet[] = [];
-  /** The deed of hearing each packet, −1 for what stands in the record alone. */
+  /** By packet id: the id of the action that delivers it, or −1 for a packet that is only recorded. */
   readonly deeds: number[] = [];
   readonly #ids = new Map<string, number>();
   readonly #mirrored: number[][];
@@ -23,12 +23,12 @@ export class Network {
     this.#mirrored = cast.permutations.map(() => []);
   }
 
-  /** The packets that something said at this place becomes, one for each receiver. */
+  /** Returns the packet ids, one per receiver, for a message sent by the node at index `place`. */
   packetsOf(place: number, out: Out): number[] {
     return this.#receivers(place, out).map((to) => this.#intern(place, to, out.body));
   }
 
-  /** All packets of a step at this place. */
+  /** Returns the ids of all packets that the node at index `place` sends in a step. */
   packetsAt(place: number, step: Step): readonly number[] {
     return (step.packets[place] ??= step.outs.flatMap((out) => this.packetsOf(place, out)));
   }
@@ -61,7 +61,7 @@ export class Network {
     return ids.map((id) => this.packets[id] as Packet);
   }
 
-  /** The packet that this one is when the acceptors stand in another order. */
+  /** Returns the id of the corresponding packet under a permutation of the acceptors. */
   mirror(permutation: number, id: number): number {
     const row = this.#mirrored[permutation] as number[];
     const known = row[id];

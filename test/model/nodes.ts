@@ -1,6 +1,6 @@
 /**
- * The shipped machines as nodes of a world. A node takes one deed at a time and gathers what comes of it; `key` tells its states
- * apart. Nothing of the protocol is written here.
+ * Wraps the production state machines as nodes for the model checker. A node handles one action at a time and collects
+ * its outcome; `key` identifies its state. This file contains no protocol logic.
  */
 import { setImmediate } from 'node:timers/promises';
 import { Batch } from '../../shared/base/batch.ts';
@@ -25,7 +25,7 @@ import { ModelJournal } from './journal.ts';
 export const LOG = 'log';
 export const NO_OP = 'no-op';
 
-/** A machine in its shell, driven by deeds. */
+/** A production state machine, driven by the search's actions. */
 export abstract class ModelNode {
   protected outs: Out[] = [];
   protected claims: Claim[] = [];
@@ -33,7 +33,7 @@ export abstract class ModelNode {
   protected complaint: string | undefined;
   protected isBeyond = false;
 
-  /** What may happen to it by itself, messages aside. */
+  /** Returns the actions that are possible now, other than receiving a message. */
   abstract offers(): Deed[];
   abstract key(): string;
   protected abstract handle(deed: Deed): void | Promise<void>;
@@ -54,7 +54,9 @@ export abstract class ModelNode {
   }
 }
 
-/** Never refuses for a leader's grace: whether that ran out is a matter of time, and time is not on anybody's side here. */
+/**
+ * Disables the leader's grace period. The model has no real time, so the grace period may have run out at any moment.
+ */
 const ACCEPTOR_OPTIONS: Partial<AcceptorOptions> = { graceMs: 0 };
 
 export class AcceptorInWorld extends ModelNode {
@@ -65,22 +67,25 @@ export class AcceptorInWorld extends ModelNode {
   #node: AcceptorNode;
   /** Votes that were on the disk before the last restart. */
   #votesBefore: AcceptorRecord[] = [];
-  /** Collects the messages for `answers`. */
+  /** While set, outgoing messages are collected here for `answers` instead of being sent. */
   #said: Outgoing[] | undefined;
 
-  /** `canCrash`: its syncs are deeds of their own until it has. Without a crash a late sync is no more than a late message. */
+  /**
+   * With `canCrash`, syncs are separate actions until the acceptor has crashed once. Otherwise they happen immediately,
+   * because without a crash a late sync looks the same as a late message.
+   */
   constructor(canCrash: boolean, inherited: readonly AcceptorRecord[] = []) {
     super();
     this.#canCrash = canCrash;
     this.#node = this.#shell();
-    // As `Heir` does it: a log in which there is nothing to inherit gets no record.
+    // Like the production code, write no record for a log with nothing to inherit.
     for (const records of inherited.length > 0 ? [inherited, [wholeRecord(LOG)]] : []) {
       this.#node.post({ kind: 'inherit', from: 'heir', records, learners: [] });
       this.#journal.sync();
     }
   }
 
-  /** All that it says to an event which is no deed of the search. */
+  /** Delivers an event outside the search, and returns all messages that the acceptor sends in response. */
   async answers(event: AcceptorEvent): Promise<Outgoing[]> {
     const said: Outgoing[] = (this.#said = []);
     this.#node.post(event);
@@ -124,7 +129,7 @@ export class AcceptorInWorld extends ModelNode {
     if (deed.kind === 'sync') this.#journal.sync();
     else if (deed.kind === 'restart') await this.#restart(deed.keeps);
     else if (deed.kind === 'hear') this.#hear(deed);
-    // Old votes are read back by promises that are kept at once.
+    // The acceptor reads old votes from the journal asynchronously; wait until those reads have finished.
     while (this.#journal.takeReads() > 0) await setImmediate();
     if (this.#syncsAtOnce) this.#journal.sync();
   }
@@ -175,15 +180,18 @@ export class AcceptorInWorld extends ModelNode {
     return `${live} ${then} ${this.#held()} ${this.#restarts} ${this.#votesBefore.length}`;
   }
 
-  /** What waits for the next sync, which lets all of it go. Twice the same is the same: the network takes it once. */
+  /**
+   * Serializes the messages waiting for the next sync, which releases them all. Duplicates are removed, because the
+   * network is a set.
+   */
   #held(): string {
     const { $held } = this.#node as unknown as { $held: Fifo<{ effect: unknown }> };
     return [...new Set($held.toArray().map(({ effect }) => canonical(effect)))].sort().join();
   }
 
   /**
-   * What a start would make of these entries, by the shipped `restore`. `whole`: with the watermarks taken out, so that the
-   * votes below them show as well: they are what reading old votes back would find.
+   * Returns the state that the production `restore` builds from these journal entries. With `whole`, watermarks are
+   * removed so that the votes below them are included too, since the acceptor can still read those from the journal.
    */
   #restored(entries: readonly Uint8Array[], whole: boolean): string {
     const machine = new Acceptor(entries.length, ACCEPTOR_OPTIONS);
@@ -210,18 +218,25 @@ function isVoteOf(record: AcceptorRecord, ballot: Ballot, slot: number): boolean
   );
 }
 
-/** The probe and resends are switched off: a message in the network is there for good, so nothing is sent twice. */
+/**
+ * The probe and resends are switched off: a message stays in the model's network for ever, so resending it adds
+ * nothing.
+ */
 const PROPOSER_OPTIONS: Partial<ProposerOptions> = {
-  // Heartbeats reach nobody here. But a leader tells its watermark after a fifth of this, which must be less than a tick.
+  // Heartbeats are never delivered here, but a leader announces its watermark after a fifth of this interval, which
+  // must be shorter than a tick.
   heartbeatMs: 4 * TIME_JUMP,
   probeMs: Infinity,
   resendMs: Infinity,
-  // A log that is led is opened at the next tick for which FAST proposals ask.
+  // With these limits, a leader that gets FAST proposals opens its log for them at the next tick.
   fastWaitMsMin: TIME_JUMP,
   fastWaitMsMax: TIME_JUMP,
 };
 
-/** A stand-in for a learner's session table: it tells values apart by their bytes. Sessions are the simulator's matter. */
+/**
+ * A stand-in for a learner's session table, which identifies values by their bytes. Real sessions are tested by the
+ * simulator.
+ */
 class Known implements Admission {
   readonly slots = new Map<string, number>();
   next = 0;
@@ -230,7 +245,7 @@ class Known implements Admission {
     return this.slots.size;
   }
 
-  /** The same, of the slots below `end` alone. */
+  /** Returns a copy with only the slots below `end`. */
   upTo(end: number): Known {
     const known = new Known();
     known.next = end;
@@ -249,15 +264,18 @@ class Known implements Admission {
 }
 
 export interface ProposerLimits {
-  /** Ballots that one start of this proposer may use. */
+  /** Maximum number of ballots that the proposer may use in one start. */
   readonly ballots: number;
   readonly ballotsAfterRestart: number;
-  /** Values that clients may ask this proposer for: one of each group, in the order of the groups. */
+  /** The values that clients may propose here: one from each group, with the groups in order. */
   readonly asks: readonly (readonly string[])[];
   readonly asksAfterRestart: readonly (readonly string[])[];
   /**
-   * `basic` and `fast`: a decree. `multi`: a log. `opener`: a log, by Multi-Paxos at first and FAST from the second value on, for
-   * which it is opened. `voter`: a log, FAST.
+   * How the proposer proposes:
+   * - `basic`, `fast`: a decree, with that protocol;
+   * - `multi`: a log, with Multi-Paxos;
+   * - `opener`: a log, with Multi-Paxos for the first value and FAST for later ones, for which it opens the log;
+   * - `voter`: a log, with FAST only.
    */
   readonly protocol: 'basic' | 'multi' | 'fast' | 'opener' | 'voter';
   readonly canCrash: boolean;
@@ -276,7 +294,7 @@ export class ProposerInWorld extends ModelNode {
   #now = TIME_BEGIN;
   #restarts = 0;
   #asked: string[] = [];
-  /** The table that the machine was given last, which it feeds. */
+  /** The session table most recently given to the state machine, which keeps updating it. */
   #known = new Known();
   #wasAskedToFinish = false;
   readonly #ballots = new Set<string>();
@@ -302,7 +320,7 @@ export class ProposerInWorld extends ModelNode {
     for (const value of asks[this.#asked.length] ?? [])
       deeds.push({ kind: 'ask', value, protocol: by === 'voter' ? 'fast' : by });
     if (finishTo > 0 && !this.#wasAskedToFinish) deeds.push({ kind: 'finish', to: finishTo });
-    // A start that sent nothing is like no start.
+    // A restart before any ballot was used is equivalent to no restart, so it is not offered.
     if (canCrash && this.#restarts === 0 && this.#ballots.size > 0)
       for (const higher of [false, true]) deeds.push({ kind: 'restart', keeps: false, higher });
     return deeds;
@@ -348,7 +366,7 @@ export class ProposerInWorld extends ModelNode {
     }
   }
 
-  /** As the shell does it: the event, then the end of the turn, for the inbox is empty. */
+  /** Steps the machine as production does when its inbox empties: first the event, then the end of the turn. */
   #step(event: ProposerEvent): void {
     const moment = { now: this.#now, random: 0.5 };
     for (const next of [event, { kind: 'turn' } as const]) {
@@ -381,7 +399,7 @@ export class ProposerInWorld extends ModelNode {
       case 'configured':
       case 'ended':
       case 'progress':
-      // There are no peers, nothing is trimmed, and nobody drains.
+      // These effects are irrelevant here: there are no peers, nothing is trimmed, and no proposer drains.
     }
   }
 
@@ -390,8 +408,9 @@ export class ProposerInWorld extends ModelNode {
   }
 
   /**
-   * A log of FAST proposals gets the truth, which is what this proposer itself led, or no answer: a table that lacks what was chosen
-   * would have a value proposed twice. For leaders alone it makes no difference to what is checked here.
+   * Answers the machine's request for a session table. With FAST proposals it gets an accurate table (built from the
+   * slots that it led itself) or none, because a table that lacks a chosen value would make it propose that value
+   * twice. Otherwise an empty table is enough for the properties checked here.
    */
   #loadSessions(slot: number): void {
     const { protocol } = this.#limits;
@@ -403,7 +422,7 @@ export class ProposerInWorld extends ModelNode {
 
   #toAcceptor(effect: ProposerEffect & { kind: 'to-acceptor' }): void {
     const { message } = effect;
-    // With a grace of 0 a sign of life says nothing.
+    // With a grace period of 0, a heartbeat has no effect.
     if (message.kind === 'alive') return;
     if (message.kind === 'prepare') {
       this.#ballots.add(canonical(message.ballot));
@@ -415,8 +434,8 @@ export class ProposerInWorld extends ModelNode {
   }
 
   /**
-   * Asking changes nothing at an acceptor, and whoever asked may or may not go on: both are covered when a quorum says yes at
-   * once, for what then is sent may stay on its way for ever.
+   * Answers a pre-vote (a Prepare with `ask`) at once with a yes from every acceptor. A pre-vote changes no acceptor,
+   * so this covers all cases: a refusal is equivalent to the following Prepare never being delivered.
    */
   #answerAsk(ballot: Ballot): void {
     for (let from = 0; bitCount((1 << from) - 1) < this.#quorum.size; from++) {
@@ -435,7 +454,7 @@ export class ProposerInWorld extends ModelNode {
     if (note.kind === 'opened') this.marks.add('a log is opened');
     if (note.kind === 'left') this.marks.add(`FAST proposals go to a leader: ${note.why}`);
     if (note.kind === 'leader') this.marks.add(`a leader: ${note.change}`);
-    // Nobody breaks the rules here, so a log that does shows a mistake.
+    // These worlds send no invalid input, so a stopped log indicates a bug.
     if (note.kind === 'stopped') this.complaint ??= note.why;
   }
 

@@ -1,4 +1,7 @@
-/** Mistakes that the checker must find, as edits of the shipped source, each in a world that is made for it. */
+/**
+ * Injected bugs that the model checker must find. Each is an edit of the production source and names a world that
+ * exposes it.
+ */
 import type { Fault } from '../sim/sources.ts';
 
 export interface ModelFault extends Fault {

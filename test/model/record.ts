@@ -1,6 +1,6 @@
 /**
- * The checker's own record: what was really sent, and what follows from it. It believes no node, and counts quorums itself.
- * A network in which nothing is ever taken back is that record already, so it is no part of a state by itself.
+ * The model checker's safety checks. They use only the messages actually sent and count quorums independently, without
+ * trusting any node. The network never forgets a message, so it serves as the record and no extra state is needed.
  */
 import { createHash } from 'node:crypto';
 import { compareBallots, FAST, formatBallot, sameBallot, type Ballot } from '../../shared/paxos/ballot.ts';
@@ -9,13 +9,16 @@ import { bitCount } from '../../shared/paxos/quorum/quorum.ts';
 import type { Body, Claim } from './deeds.ts';
 import { NO_OP, textOf, valuesOf } from './nodes.ts';
 
-/** A message of the network, or an entry of the record. `from` and `to` are places of nodes; `to` is −1 for the record. */
+/**
+ * A message in the network, or an entry that is only recorded. `from` and `to` are node indexes; `to` is −1 for a
+ * recorded entry.
+ */
 export interface Packet {
   readonly id: number;
   readonly from: number;
   readonly to: number;
   readonly body: Body;
-  /** The values of an Accept or of a vote, slot for slot. */
+  /** The values of an Accept or a vote, in slot order. */
   readonly values: readonly string[];
   /** The votes that a promise reports, by slot. */
   readonly reported: readonly (readonly ChosenAt[] | undefined)[];
@@ -35,11 +38,17 @@ export function reportedIn(body: Body): Packet['reported'] {
   return reported;
 }
 
-/** How many acceptors choose a value at a ballot of either kind, counted by the checker itself. */
+/**
+ * The number of votes that choose a value at a classic and at a fast ballot, given independently of the production
+ * quorum code.
+ */
 export interface Needed {
   readonly phase2: number;
   readonly fast: number;
-  /** In a later configuration than the first: what was chosen before it, by slot, and all that clients asked for. */
+  /**
+   * Set after a reconfiguration: the values chosen in earlier configurations, by slot, and all values that clients may
+   * have proposed.
+   */
   readonly earlier?: { readonly chosen: readonly (string | undefined)[]; readonly asked: readonly string[] };
 }
 
@@ -48,13 +57,17 @@ interface ChosenAt {
   readonly value: string;
 }
 
-/** The votes that a packet speaks of for a slot: a vote told to learners, an answer to an Accept, a report in a promise. */
+/**
+ * Returns the votes for a slot that a packet reveals, whether it is a vote for learners, a reply to an Accept, or a
+ * promise.
+ */
 function votesOf(sent: readonly Packet[], { body, values, reported }: Packet, slot: number): readonly ChosenAt[] {
   switch (body.kind) {
     case 'votes':
       return isIn(body, slot) ? [{ ballot: body.ballot, value: values[slot - body.first] ?? '' }] : [];
     case 'accepted':
-      // The answer does not carry the value. At a classic ballot one was sent (R2), at a fast one its identity tells which.
+      // The reply does not contain the value, so look it up in the Accepts. A classic ballot has only one (R2); at a
+      // fast ballot the identity selects it.
       return isIn(body, slot)
         ? sentAt(sent, body.ballot, slot)
             .filter((value) => body.ballot.kind !== FAST || body.identity === identityBySight(value))
@@ -75,7 +88,7 @@ function isIn(range: { readonly first: number; readonly count: number }, slot: n
   return range.first <= slot && slot < range.first + range.count;
 }
 
-/** Field by field, so that a mistake in the shipped order of ballots does not reach the count. */
+/** Compares ballots field by field, so that a bug in the production comparison cannot affect the vote count. */
 function isSameBySight(a: Ballot, b: Ballot): boolean {
   return a.round === b.round && a.proposer === b.proposer && a.incarnation === b.incarnation && a.kind === b.kind;
 }
@@ -95,7 +108,7 @@ function sentAt(sent: readonly Packet[], ballot: Ballot, slot: number): string[]
   return found;
 }
 
-/** What one slot was chosen as, at every ballot at which a phase-2 quorum of acceptors voted for one value. */
+/** Returns each ballot at which a quorum voted for one value in the slot, with that value. */
 export function chosenAt(sent: readonly Packet[], slot: number, needed: Needed): ChosenAt[] {
   const tallies: (ChosenAt & { mask: number })[] = [];
   for (const packet of sent) {
@@ -115,7 +128,7 @@ export interface Verdict {
 
 const FINE: Verdict = { complaint: undefined, marks: [] };
 
-/** Judges what leaves a node, by what was sent before. `needed`: acceptors that choose. */
+/** Checks an outgoing packet against everything sent before it. */
 export function judge(sent: readonly Packet[], out: Packet, needed: Needed): Verdict {
   const { body } = out;
   switch (body.kind) {
@@ -138,7 +151,10 @@ function wrong(complaint: string | undefined): Verdict {
   return complaint === undefined ? FINE : { complaint, marks: [] };
 }
 
-/** R1: promises of one acceptor only rise, across its restarts too. R10: what a promise reports on, it reports whole. */
+/**
+ * R1: an acceptor's promises never go down, even across restarts. R10: a promise reports all of the acceptor's votes in
+ * the slots that it covers.
+ */
 function promiseFault(sent: readonly Packet[], out: Packet, promised: Promised): string | undefined {
   for (const { from, body } of sent) {
     if (from !== out.from) continue;
@@ -156,7 +172,7 @@ function promiseFault(sent: readonly Packet[], out: Packet, promised: Promised):
   return undefined;
 }
 
-/** R2: no vote below a promise that was made. */
+/** R2: checks that an acceptor does not vote below a ballot that it has promised. */
 function belowPromise(sent: readonly Packet[], acceptor: number, ballot: Ballot): string | undefined {
   for (const { from, body } of sent)
     if (from === acceptor && body.kind === 'promised' && compareBallots(ballot, body.ballot) < 0)
@@ -164,7 +180,10 @@ function belowPromise(sent: readonly Packet[], acceptor: number, ballot: Ballot)
   return undefined;
 }
 
-/** R2: one value per slot and ballot, for ever. Validity: only what somebody asked for, or a no-op. */
+/**
+ * Checks an Accept. R2: there is only ever one value per slot and classic ballot. Validity: each value was proposed by
+ * a client or is a no-op.
+ */
 function judgeAccept(sent: readonly Packet[], out: Packet, accept: Accept, { earlier }: Needed): Verdict {
   const asked = new Set(earlier?.asked);
   const own = new Set<string>();
@@ -184,10 +203,10 @@ function judgeAccept(sent: readonly Packet[], out: Packet, accept: Accept, { ear
   return isAnothers ? { complaint: undefined, marks: ['the value of another is proposed again'] } : FINE;
 }
 
-/** Agreement: a slot is chosen as one value, at whatever ballots. */
+/** Checks agreement: all ballots that choose a value in a slot choose the same one. */
 function judgeChoice(sent: readonly Packet[], out: Packet, needed: Needed, fault: string | undefined): Verdict {
   if (fault !== undefined) return wrong(fault);
-  // What was said before brings no new vote.
+  // A repeated packet adds no new vote.
   if (sent.includes(out)) return FINE;
   const marks: string[] = [];
   for (const slot of slotsOf(out)) {
@@ -207,7 +226,7 @@ function judgeChoice(sent: readonly Packet[], out: Packet, needed: Needed, fault
   return marks.length === 0 ? FINE : { complaint: undefined, marks };
 }
 
-/** The slots whose votes a packet speaks of. */
+/** Returns the slots for which a packet reports votes. */
 function slotsOf({ body }: Packet): number[] {
   const range = (first: number, count: number): number[] => Array.from({ length: count }, (_, i) => first + i);
   if (body.kind === 'votes' || body.kind === 'accepted') return range(body.first, body.count);
@@ -233,7 +252,10 @@ function marksOf(chosen: readonly ChosenAt[], slot: number): string[] {
   return marks;
 }
 
-/** R2: an acceptor has one vote per slot and ballot, and only for what the ballot's owner sent. */
+/**
+ * R2: checks that an acceptor votes for only one value per slot and ballot, and that a proposer sent that value at that
+ * ballot.
+ */
 function voteFault(sent: readonly Packet[], out: Packet, vote: Votes, slot: number, value: string): string | undefined {
   for (const packet of sent)
     if (packet.from === out.from)
@@ -244,7 +266,7 @@ function voteFault(sent: readonly Packet[], out: Packet, vote: Votes, slot: numb
   return `R2: a vote for ${value}, which nobody sent at ${formatBallot(vote.ballot)}`;
 }
 
-/** R9: what is told as chosen is chosen. */
+/** R9: checks that a value reported as chosen really is chosen. */
 export function judgeClaim(sent: readonly Packet[], claim: Claim, needed: Needed): string | undefined {
   const chosen = chosenAt(sent, claim.slot, needed)[0]?.value;
   if (chosen === claim.value) return undefined;

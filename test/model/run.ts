@@ -1,4 +1,4 @@
-/** Runs inside of the copy: searches one world, and tells what came of it. */
+/** The entry point inside the transpiled copy (see copy.ts): searches one world and reports the result. */
 import { searchChange } from './change.ts';
 import { compare as compareTiny, TLA_PAXOS_TINY, type Comparison } from './known.ts';
 import { Search, type Progress, type Result } from './search.ts';
@@ -11,7 +11,7 @@ export interface Report extends Omit<Result, 'met' | 'violation'> {
   readonly world: string;
   readonly seconds: number;
   readonly met: Readonly<Record<string, number>>;
-  /** What should have happened sometimes, and never did. */
+  /** Required coverage events that the search did not reach. */
   readonly never: readonly string[];
   readonly violation: { readonly complaint: string; readonly trace: readonly string[] } | undefined;
 }
@@ -22,7 +22,7 @@ export interface RunOptions {
   readonly onProgress: (progress: Progress) => void;
 }
 
-/** Its histories are too many to try them all. */
+/** The replica world of counters.ts. It has too many histories to try them all, so their length is limited. */
 const COUNTERS = {
   name: 'counters',
   about: 'a learner’s replica with counters; every history of up to 7 deeds',
@@ -32,7 +32,7 @@ const COUNTERS_DEEDS = 7;
 
 export const WORLDS: readonly Pick<World, 'name' | 'about' | 'isLarge'>[] = [...SMALL, ...CHANGES, COUNTERS];
 
-/** Compares the world `tiny` with the public model. */
+/** Compares the world `tiny` with the TLA+ model MCPaxosTiny (see known.ts). */
 export async function compare(): Promise<Comparison & { known: number }> {
   return { ...(await compareTiny(worldOf('tiny'))), known: TLA_PAXOS_TINY };
 }

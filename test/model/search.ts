@@ -1,14 +1,15 @@
 /**
- * Breadth-first search over all states of a small world. A state is the states of its nodes and the set of messages. Three
- * things make it small, and lose nothing:
+ * Breadth-first search over all states of a small world. A state consists of the nodes' states and the set of sent
+ * messages. Three reductions shrink the search without missing any behaviour:
  *
- * - What a node does in silence is put off until just before it says something: nobody else can see it, and the messages that it
- *   hears do not go away. So a move is some silent steps of one node and one that says something (`Closure`).
- * - An answer that changes nothing at who gives it (a reject, a duplicate) is given at once: who must not hear it yet, does not.
- * - States that differ only in the order of the acceptors are one. That needs no trust in the machines: acceptors run one program
- *   and are never told their place, so a history with the acceptors in another order is a history too, provided that proposers
- *   and learners treat the places alike. That is checked for every step of theirs that is explored, in every order; one that
- *   differs ends the search with an error.
+ * - A node's silent steps (which send nothing) are postponed until just before it sends a message. No other node can
+ *   observe them, and the messages that it receives stay available. So a move is some silent steps of one node plus one
+ *   that sends (`Closure`).
+ * - A reply that does not change its sender, such as a rejection or a duplicate, is sent immediately. Its delivery can
+ *   still be delayed.
+ * - States that differ only in the order of the acceptors are merged. Acceptors run the same code and do not know their
+ *   position, so this is sound if proposers and learners treat all positions alike. That is verified for each of their
+ *   steps under every permutation, and a difference ends the search with an error.
  */
 import { setImmediate } from 'node:timers/promises';
 import { Closures, type Closure, type Emission } from './closure.ts';
@@ -19,14 +20,14 @@ import { Seen } from './seen.ts';
 import { Symmetry } from './symmetry.ts';
 import { Cast, type World } from './world.ts';
 
-/** The nodes by place, and the ids of all packets sent, in order. */
+/** The state of each node by index ("place"), and the sorted ids of all packets sent. */
 export interface State {
   readonly nodes: readonly Local[];
   readonly sent: readonly number[];
 }
 
 export interface Options {
-  /** The search ends, not exhausted, when it has seen this many states. */
+  /** The search stops, incomplete, after this many states. */
   readonly statesMax: number;
   readonly symmetry: boolean;
   readonly onProgress: (progress: Progress) => void;
@@ -40,7 +41,7 @@ export interface Progress {
   readonly frontier: number;
 }
 
-/** Deeds of one node, one after the other. */
+/** A sequence of actions of one node. */
 export interface Move {
   readonly place: number;
   readonly deeds: readonly number[];
@@ -53,14 +54,14 @@ export interface Violation {
 
 export interface Result {
   readonly states: number;
-  /** Moves on the longest of the shortest ways to a state. */
+  /** The greatest number of moves needed to reach any state by its shortest path. */
   readonly depth: number;
   readonly moves: number;
-  /** States of single nodes, over all kinds, silent ones included. */
+  /** The number of distinct single-node states, including those reached by silent steps. */
   readonly locals: number;
   readonly messages: number;
   readonly isExhausted: boolean;
-  /** What was met, and after how many moves. */
+  /** The coverage events reached, each with the number of moves after which it first happened. */
   readonly met: ReadonlyMap<string, number>;
   readonly violation: Violation | undefined;
 }
@@ -77,7 +78,7 @@ export class Search {
   readonly #closures: Closures;
   readonly #seen = new Seen();
   readonly #met = new Map<string, number>();
-  /** For every state: the state it was first reached from, and how. */
+  /** By state id: the state from which it was first reached, and the move that led to it. */
   readonly #parents: number[] = [];
   readonly #moves: Move[] = [];
   #count = 0;
@@ -107,7 +108,7 @@ export class Search {
       this.#depth++;
       for (const { state, id } of layer) {
         if (!(await this.#expand(state, id))) break;
-        // So that a signal is heard.
+        // Yield to the event loop now and then, so that signals such as Ctrl-C are handled.
         if (id % BREATH_STATES === 0) await setImmediate();
         isExhausted = this.#seen.size < this.#options.statesMax;
         if (!isExhausted) break;
@@ -141,7 +142,7 @@ export class Search {
       this.#options.onProgress({ states: this.#seen.size, depth: this.#depth, frontier: this.#next.length });
   }
 
-  /** Makes every move from a state; false when a rule was broken. */
+  /** Explores every move from a state. Returns false if one breaks a rule. */
   async #expand(state: State, id: number): Promise<boolean> {
     const heard = this.#heardBy(state);
     for (let place = 0; place < state.nodes.length; place++) {
@@ -161,7 +162,7 @@ export class Search {
     return true;
   }
 
-  /** By place, the deeds of hearing what was sent there. */
+  /** Returns, for each node, the ids of the packets sent to it. */
   #heardBy(state: State): number[][] {
     const heard: number[][] = state.nodes.map(() => []);
     for (const id of state.sent) {
@@ -171,7 +172,7 @@ export class Search {
     return heard;
   }
 
-  /** True when something that happens in silence breaks a rule. */
+  /** Checks a node's silent steps and claims. Returns true if one breaks a rule. */
   #judgeSilence(state: State, id: number, place: number, closure: Closure): boolean {
     for (const mark of closure.marks) this.#mark(mark);
     if (closure.broken !== undefined) {
@@ -197,7 +198,7 @@ export class Search {
     if (!this.#met.has(mark)) this.#met.set(mark, this.#depth);
   }
 
-  /** A shortest way to a state. */
+  /** Returns a shortest sequence of moves from the start to a state. */
   path(id: number): Move[] {
     const moves: Move[] = [];
     for (let at = id; at > 0; at = this.#parents[at] as number) moves.push(this.#moves[at] as Move);
@@ -206,7 +207,7 @@ export class Search {
 
   // ── moves ────────────────────────────────────────────────────────────────────────────────────────────────────────────
 
-  /** What a deed does to a node, by its machine; looked up where it is known. */
+  /** Returns a node's transition for an action, and on first use verifies that it is symmetric in the acceptors. */
   async step(place: number, local: Local, deed: number): Promise<Step> {
     const step = local.next[deed] ?? (await local.table.step(local, deed));
     if (!step.isChecked && this.#options.symmetry && place >= this.cast.acceptors)
@@ -215,7 +216,10 @@ export class Search {
     return step;
   }
 
-  /** The state after a move, with all answers that change nothing given; or what is wrong with it, and how that came. */
+  /**
+   * Applies a move, followed by all replies that leave their acceptor unchanged. Returns the new state, any violation,
+   * and the moves that led to it.
+   */
   async #after(
     state: State,
     move: Move,
@@ -235,7 +239,7 @@ export class Search {
     return { state: { nodes, sent }, complaint, moves };
   }
 
-  /** Answers of acceptors that change nothing at them, which can be given now and were not. */
+  /** Returns the replies that acceptors can send now without changing their state, and have not sent yet. */
   async answersIn(
     nodes: readonly Local[],
     sent: readonly number[],
@@ -269,7 +273,10 @@ export class Search {
     return { sent: all === sent ? sent : [...all].sort((a, b) => a - b), complaint: undefined };
   }
 
-  /** The one state that stands for all that differ in the order of the acceptors, and the order that leads there. */
+  /**
+   * Returns the representative of all states that differ only in the order of the acceptors, and the permutation that
+   * leads to it.
+   */
   async standIn(state: State): Promise<{ state: State; permutation: number }> {
     return this.#options.symmetry ? this.#symmetry.canonical(state) : { state, permutation: 0 };
   }

@@ -1,6 +1,6 @@
 /**
- * The states that were seen, as fingerprints of 128 bits. Among n states the odds that any two differ and share one are about
- * n² / 2^129: 10^-25 for ten million states. Sixteen bytes a state instead of some hundred.
+ * The set of visited states, stored as 128-bit fingerprints: 16 bytes per state instead of several hundred. The
+ * probability of a collision among n states is about n² / 2^129, or 10^-25 for ten million.
  */
 export class Seen {
   #slots = new Uint32Array(4 << 16);
@@ -8,7 +8,7 @@ export class Seen {
   size = 0;
   readonly #print = new Uint32Array(4);
 
-  /** Takes a state in; false when it was there. */
+  /** Adds a state. Returns false if it was already in the set. */
   add(state: Uint32Array): boolean {
     if (this.size * 2 > this.#mask) this.#grow();
     fingerprint(state, this.#print);
@@ -48,7 +48,10 @@ export class Seen {
 
 const SEEDS = [0x9e3779b1, 0x85ebca6b, 0xc2b2ae35, 0x27d4eb2f] as const;
 
-/** Four lanes of 32 bits, each a chain of multiplications and shifts of its own over all words. The first is never 0. */
+/**
+ * Hashes the state into four independent 32-bit words. The first is never 0, because 0 marks an empty slot of the
+ * table.
+ */
 function fingerprint(state: Uint32Array, out: Uint32Array): void {
   for (let lane = 0; lane < 4; lane++) {
     const seed = SEEDS[lane] as number;

@@ -1,4 +1,7 @@
-/** States that differ only in the order of the acceptors: which one stands for all, and the proof that it may. */
+/**
+ * Symmetry reduction: picks one representative among states that differ only in the order of the acceptors, and
+ * verifies that this is sound.
+ */
 import type { Local, Step } from './locals.ts';
 import type { Network } from './network.ts';
 import type { State } from './search.ts';
@@ -13,7 +16,7 @@ export class Symmetry {
     this.#network = network;
   }
 
-  /** The least of all states that differ from this one in the order of the acceptors, and the order that leads there. */
+  /** Returns the smallest state among all permutations of the acceptors, and the permutation that produces it. */
   async canonical(state: State): Promise<{ state: State; permutation: number }> {
     const { permutations, acceptors } = this.#cast;
     let best: { state: State; permutation: number } | undefined;
@@ -38,7 +41,9 @@ export class Symmetry {
     return { nodes, sent };
   }
 
-  /** What this node would be, had it heard the same of acceptors in another order. */
+  /**
+   * Returns the state that this node would be in if it had received the same messages from acceptors permuted by `p`.
+   */
   async #mirrorLocal(local: Local, p: number): Promise<Local> {
     const known = local.mirrored[p];
     if (known !== undefined) return known;
@@ -55,7 +60,10 @@ export class Symmetry {
     return this.#cast.deeds.id({ ...deed, from: order[deed.from] as number });
   }
 
-  /** A step and its images in every order lead to images of one another, and say the same to images of one another; or it throws. */
+  /**
+   * Throws unless the step is symmetric: under every permutation of the acceptors, the permuted step must reach the
+   * permuted state and send the permuted messages.
+   */
   async check(local: Local, deed: number, step: Step): Promise<void> {
     if (step.complaint !== undefined) return;
     for (let p = 1; p < this.#cast.permutations.length; p++) {
@@ -67,7 +75,7 @@ export class Symmetry {
     }
   }
 
-  /** All that a step says, with its receivers in another order. */
+  /** Serializes the packets that a step sends, with their receivers permuted by `p`. */
   #said(step: Step, p: number): string {
     const order = this.#cast.permutations[p] as readonly number[];
     const place = this.#cast.acceptors;
@@ -79,7 +87,7 @@ export class Symmetry {
   }
 }
 
-/** True when this order puts the acceptors that are alike in the order of their states. */
+/** Whether this permutation sorts interchangeable acceptors by their state ids. */
 function sorts(nodes: readonly Local[], order: readonly number[], acceptors: number): boolean {
   const sorted = new Array<Local>(acceptors);
   for (let i = 0; i < acceptors; i++) sorted[order[i] as number] = nodes[i] as Local;

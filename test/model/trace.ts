@@ -1,4 +1,4 @@
-/** A history as lines that a person can read. */
+/** Formats a history, such as a counterexample, as readable lines. */
 import { formatBallot } from '../../shared/paxos/ballot.ts';
 import type { Body, Deed } from './deeds.ts';
 import type { Local } from './locals.ts';
@@ -7,16 +7,20 @@ import type { Move, Search, State } from './search.ts';
 
 interface Line {
   readonly text: string;
-  /** Given at once because it changes nothing, and worth telling only where somebody hears it later: what was said. */
+  /**
+   * For an immediate reply that changed no state: the messages sent. The line is shown only if one of them is received
+   * later.
+   */
   readonly answers: readonly string[] | undefined;
   readonly hears: string | undefined;
 }
 
-/** Replays the moves from the start, and tells of each deed what happened and what came of it. */
+/** Replays the moves from the start, and describes each action and its outcome. */
 export async function describe(search: Search, moves: readonly Move[]): Promise<string[]> {
   const lines: Line[] = [];
   let state = search.start;
-  // Where the search went on with the acceptors in another order, names go with it: the place in the story, by place.
+  // The search permutes the acceptors as it goes. `names` maps each current index to the original one, so that an
+  // acceptor keeps its name in the output.
   let names = search.cast.tables.map((_, place) => place);
   for (const move of moves) {
     for (const deed of move.deeds) state = await tell(search, state, move.place, deed, names, lines, false);

@@ -1,4 +1,6 @@
-/** A small world: who is in it, and what may happen there. `worlds.ts` lists them. */
+/**
+ * A "world" is a small cluster for the model checker: its nodes, and limits on what may happen. worlds.ts lists them.
+ */
 import type { AcceptorRecord } from '../../shared/paxos/messages.ts';
 import type { QuorumSystem } from '../../shared/paxos/quorum/quorum.ts';
 import { Deeds, LocalTable } from './locals.ts';
@@ -7,34 +9,42 @@ import { AcceptorInWorld, LearnerInWorld, ProposerInWorld, type ProposerLimits }
 
 export interface World {
   readonly name: string;
-  /** One line for people. */
+  /** A one-line description for `--list`. */
   readonly about: string;
   readonly quorum: QuorumSystem;
-  /** Acceptors that choose, counted by the checker itself. */
+  /** The quorum sizes that the checker uses to decide what is chosen. */
   readonly needed: Needed;
   readonly proposers: readonly ProposerLimits[];
   readonly learners: number;
-  /** The first acceptor may crash once. They are alike, so it may be any one. */
+  /** Whether the first acceptor may crash once. Acceptors are interchangeable, so this covers a crash of any one. */
   readonly acceptorCrashes: boolean;
-  /** So many acceptors, the last ones, are never reached by anything. */
+  /** The number of acceptors, counted from the last, that never receive any message. */
   readonly down: number;
-  /** Messages of these kinds are always lost: what is left is a part of what can happen, and smaller. */
+  /**
+   * Messages of these kinds are always lost, which restricts the search to a smaller subset of the possible histories.
+   */
   readonly loses: readonly ('rejected' | 'tell')[];
-  /** Things that must have happened somewhere, or the search proves little. */
+  /** Coverage events that the search must reach to be meaningful. */
   readonly sometimes: readonly string[];
-  /** In a later configuration than the first: what each acceptor has inherited. Those with the same records stand next to one another. */
+  /**
+   * Set after a reconfiguration: the records that each acceptor has inherited. Acceptors with the same records must be
+   * adjacent.
+   */
   readonly inherited?: readonly (readonly AcceptorRecord[])[];
-  /** What the default run leaves out, because it takes long. */
+  /** If true, the world takes long and runs only with `--all` or by name. */
   readonly isLarge: boolean;
 }
 
-/** The nodes of a world: a table of states for each place. Acceptors that are alike share one. */
+/**
+ * The nodes of a world, as one state table per node index: acceptors first, then proposers, then learners.
+ * Interchangeable acceptors share a table.
+ */
 export class Cast {
   readonly deeds = new Deeds();
   readonly tables: readonly LocalTable[];
   readonly acceptors: number;
   readonly learnersFrom: number;
-  /** The orders of the acceptors under which nothing changes: all that exchange only those that are alike. */
+  /** All permutations that exchange only interchangeable acceptors. */
   readonly permutations: readonly (readonly number[])[];
 
   constructor(world: World) {
@@ -55,7 +65,7 @@ export class Cast {
     this.permutations = permutationsOf(quorum.size).filter((p) => p.every((to, from) => tables[to] === tables[from]));
   }
 
-  /** The position of a node among its kind. */
+  /** Converts a node index to the node's position within its role. */
   positionOf(place: number): number {
     if (place < this.acceptors) return place;
     return place < this.learnersFrom ? place - this.acceptors : place - this.learnersFrom;
@@ -67,7 +77,7 @@ export class Cast {
   }
 }
 
-/** All orders of n positions; the first changes nothing. */
+/** Returns all permutations of n positions, starting with the identity. */
 function permutationsOf(n: number): number[][] {
   if (n === 0) return [[]];
   return permutationsOf(n - 1).flatMap((p) =>

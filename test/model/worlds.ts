@@ -1,4 +1,7 @@
-/** The worlds that are searched: each small enough to be searched whole, and large enough for what it is about. */
+/**
+ * The worlds that the model checker searches. Each is small enough to search exhaustively, and large enough to show the
+ * behaviour that it tests.
+ */
 import { bySize, majority } from '../../shared/paxos/quorum/quorum.ts';
 import type { Change } from './change.ts';
 import type { ProposerLimits } from './nodes.ts';

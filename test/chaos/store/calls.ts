@@ -1,4 +1,4 @@
-/** Calls to the store at one learner, over gRPC, and what their clients are told. */
+/** Sends gRPC calls to the store at one learner, and classifies the responses for the history. */
 import { errorReader, messagesOf } from '../../../shared/client/errors.ts';
 import { ClientError } from '../../../shared/client/index.ts';
 import { securedBy } from '../../../shared/client/tls.ts';
@@ -11,14 +11,17 @@ import type { LeaseKeepAliveResponse, ResponseHeader } from '../../../shared/wir
 import type { StoreRequest, StoreResponse, Told } from '../../linear/store/history.ts';
 import type { Crew, Member } from '../crew.ts';
 
-/** What a client can rely on: the store looked at the request. Other refusals are failures like those of the network. */
+/**
+ * Matches the errors which mean that the store evaluated the request and refused it. Overload, a missing leader and
+ * timeouts count as failures instead, like network errors.
+ */
 const REFUSAL = /^(?:etcdserver|mutex): (?!too many requests|no leader|request timed out)(.*)$/;
 
 export function connectTo({ cluster }: Crew, { etcd = '' }: Member): Connection {
   return connect(etcd, { fromStatus: errorReader(etcd), secured: securedBy(cluster.tls) });
 }
 
-/** `odd`: hears of errors that no client should get. */
+/** Sends one request and returns its outcome. `odd` is called for errors that no injected fault can explain. */
 export async function ask(
   connection: Connection,
   request: StoreRequest,
@@ -37,7 +40,7 @@ export async function ask(
   }
 }
 
-/** How a call may end while members are hurt. */
+/** The error codes that injected faults can cause. */
 const EXPECTED: ReadonlySet<string> = new Set(['UNAVAILABLE', 'DEADLINE_EXCEEDED', 'RESOURCE_EXHAUSTED', 'ABORTED']);
 
 type Answer = readonly [ResponseHeader | undefined, StoreResponse];

@@ -1,4 +1,7 @@
-/** Makes up histories of a store that does everything right, one call after the other; tests then damage them. */
+/**
+ * Builds histories of a correct store from sequential calls. Tests then corrupt them to verify that the checker
+ * notices.
+ */
 import { requestOf, rangeOf } from '../../linear/store/requests.ts';
 import type { StoreCall } from '../../linear/store/calls.ts';
 import { newStoreHistory } from '../../linear/store/history.ts';
@@ -6,7 +9,7 @@ import type { HeardAt, StoreHistory, StoreOperation, StoreRequest, Told } from '
 import { isWithin, StoreModel } from '../../linear/store/model.ts';
 import { eventOf } from '../../linear/store/watched.ts';
 
-/** Between two moments of a history. Milliseconds. */
+/** Milliseconds between two events of a history. */
 const STEP_MS = 10;
 
 export class Made {
@@ -14,7 +17,7 @@ export class Made {
   readonly #model = new StoreModel();
   #nowMs = 0;
 
-  /** One call that is answered. `told`: what its client hears instead. */
+  /** Performs and records one call. The optional second argument replaces the response that its client receives. */
   call(call: StoreCall, told?: Told): StoreOperation {
     const { operations } = this.history;
     const { revision } = this.#model;
@@ -34,13 +37,13 @@ export class Made {
     this.#nowMs += ms;
   }
 
-  /** The time of a lease is over. */
+  /** Expires a lease. */
   end(lease: number): void {
     this.#model.end(BigInt(lease));
     this.#note();
   }
 
-  /** Somebody hears of everything that happened so far. */
+  /** Adds a watch that has received all events in its key range so far. */
   watch(key: string, end: string, learner = 1): void {
     const heard: HeardAt[] = [];
     for (let revision = 2; revision <= this.#model.revision; revision++) {

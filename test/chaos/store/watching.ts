@@ -1,4 +1,7 @@
-/** A watch that writes down what it is told, and goes on where it was after its stream broke, or at another learner. */
+/**
+ * A watch that records every response. When its stream ends, it resumes from the same revision, possibly at another
+ * learner.
+ */
 import type { ClientDuplexStream } from '@grpc/grpc-js';
 import { WatchCreateRequest, WatchService } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import type { WatchRequest, WatchResponse } from '../../../shared/wire/gen-store/etcd/rpc.ts';
@@ -13,10 +16,10 @@ import { pause } from '../crew.ts';
 import { connectTo } from './calls.ts';
 
 const AGAIN_MS = 200;
-/** How often it asks whether it has had everything. */
+/** Milliseconds between the watch's progress requests. */
 const PROGRESS_MS = 700;
 
-/** Where a stream is opened, and for how long. Milliseconds. */
+/** The learner at which to open the next stream, and the milliseconds to keep it open. */
 export interface Stay {
   readonly learner: Member;
   readonly ms: number;
@@ -30,7 +33,7 @@ export interface WatchingOptions {
   readonly odd: (text: string) => void;
   readonly key: string;
   readonly end: string;
-  /** 0: with the next change. */
+  /** The start revision; 0 starts with the next change. */
   readonly from: number;
   readonly next: () => Stay;
 }
@@ -38,7 +41,9 @@ export interface WatchingOptions {
 export class Watching {
   readonly #options: WatchingOptions;
   readonly #history: WatchHistory;
-  /** It has had everything below; 0 until it has begun. */
+  /**
+   * The watch has received all events below this revision; 0 until a watch without a start revision has been created.
+   */
   next: number;
   readonly done: Promise<void>;
 
@@ -60,7 +65,7 @@ export class Watching {
     }
   }
 
-  /** One stream, until it breaks, its time is over, or the watch is to end. */
+  /** Runs one stream until it breaks, `ms` have passed, or the watch is stopped. */
   async #listen(learner: Member, ms: number): Promise<void> {
     const { crew, key, end, signal } = this.#options;
     const from = this.next;
@@ -86,7 +91,7 @@ export class Watching {
     const ask = (): void => {
       stream.write({ requestUnion: { $case: 'progressRequest', value: {} } });
     };
-    // At once, while it is still behind.
+    // Request progress immediately, while the watch may still be catching up.
     ask();
     const asking = setInterval(ask, PROGRESS_MS);
     const timer = ms === Infinity ? undefined : setTimeout(stop, ms);
@@ -99,7 +104,7 @@ export class Watching {
     connection.close();
   }
 
-  /** Whether more may come. */
+  /** Records one response. Returns false if it ends the watch on this stream. */
   #hear(learner: number, from: number, response: WatchResponse): boolean {
     const { history, now, odd, key, end } = this.#options;
     const { events, created, canceled, compactRevision, cancelReason } = response;
@@ -124,7 +129,10 @@ export class Watching {
   }
 }
 
-/** What a watch of all keys is told first is taken for what happened; the others are compared with it. */
+/**
+ * Records the first events reported for each revision by a watch of all keys. They are the reference for checking all
+ * other watches.
+ */
 function note({ changes: known }: StoreHistory, changes: readonly Change[]): void {
   for (const { revision } of changes)
     if (!known.has(revision))

@@ -1,6 +1,6 @@
 /**
- * Clients of the store, which every learner serves with the API of etcd. They read and write few keys, so that they meet; hold leases and let
- * them go; take turns with a lock; and watch, at one learner or at one after the other. Whatever they are told is written down.
+ * Clients of the store, which every learner serves through etcd's API. They read and write a few keys so that they
+ * conflict, hold leases, compete for a lock, and watch at one or at changing learners. Every response is recorded.
  */
 import { setMaxListeners } from 'node:events';
 import { SynodError, messageOf } from '../../../shared/base/errors.ts';
@@ -21,20 +21,26 @@ import type { Stay, WatchingOptions } from './watching.ts';
 
 const TIMEOUT_MS = 3_000;
 const LOCK_MS = 8_000;
-/** Lanes that hold a lease, that want the lock, that watch at one learner after the other, and that watch for a short time. */
+/**
+ * The numbers of concurrent loops that hold leases, compete for the lock, watch at changing learners, and open short
+ * watches.
+ */
 const LEASES = 2;
 const LOCKS = 3;
 const WATCHES = 3;
 const LOOKS = 2;
-/** A compaction leaves up to so many revisions that could go. */
+/** A compaction keeps a random number of extra revisions, up to this many. */
 const KEPT_REVISIONS = 50;
-/** How far from the present a watch may begin. */
+/** How many revisions before or after the current one a short watch may start. */
 const BACK_REVISIONS = 300;
 const AHEAD_REVISIONS = 10;
-/** Revisions whose keys are compared at the end. */
+/**
+ * At the end, the learners' key hashes are compared at this many evenly spaced revisions, plus the oldest available
+ * one.
+ */
 const COMPARED = 10;
 
-/** Below the keys that other clients delete. */
+/** These keys are in upper case, so that they sort before the ranges that other clients delete. */
 const LEASED = 'LEASE';
 const LOCK = 'LOCK';
 const GUARDED = 'GUARDED';
@@ -43,10 +49,10 @@ const ALL = { key: '\0', end: '\0' };
 
 export interface StoreWorkloadOptions {
   readonly crew: Crew;
-  /** Where the calls stand on the timeline. */
+  /** The run's history, to which the calls are added for the timeline. */
   readonly timeline: History;
   readonly clients: number;
-  /** Operations a second that are aimed at, without those on leases and locks. */
+  /** Target operations per second, not counting those on leases and locks. */
   readonly rate: number;
   readonly seed: number;
   readonly now: () => number;
@@ -64,7 +70,7 @@ export class StoreWorkload {
   readonly #stop = new AbortController();
   readonly #stopWatching = new AbortController();
   readonly #lanes: Promise<void>[];
-  /** Each watches all keys at one learner, and hears of everything. */
+  /** One watch of all keys at each learner, from the first revision. */
   readonly #observers: readonly Watching[];
   readonly #watches: readonly Watching[];
   #heard = 1;
@@ -107,13 +113,16 @@ export class StoreWorkload {
       each.catch((error: unknown) => (this.#failure ??= error));
   }
 
-  /** Throws where the workload itself failed. */
+  /** Throws if the workload itself has failed with an unexpected error. */
   check(): void {
     if (this.#failure !== undefined)
       throw this.#failure instanceof Error ? this.#failure : new Error(messageOf(this.#failure));
   }
 
-  /** Lets everything come to its end, and compares the learners. What does not is a violation. */
+  /**
+   * Stops the clients, waits for leases to expire and watches to catch up, and compares the learners. Reports a
+   * violation if a step does not finish.
+   */
   async finish(violation: (sentence: string) => void, signal: AbortSignal): Promise<void> {
     this.#stop.abort();
     await Promise.all(this.#lanes);
@@ -159,7 +168,10 @@ export class StoreWorkload {
     while (!this.#stop.signal.aborted) await run(client);
   }
 
-  /** Watches for a while, from now on, from what is yet to come, or from long ago, where much is compacted. */
+  /**
+   * Watches for one to three seconds, starting at the next change, at a future revision, or at an old one that may be
+   * compacted.
+   */
   async #look({ random }: Client): Promise<void> {
     const stop = new AbortController();
     const away = random.pick([-AHEAD_REVISIONS, BACK_REVISIONS, BACK_REVISIONS]) * random.next();
@@ -187,7 +199,7 @@ export class StoreWorkload {
 
   // ── clients ────────────────────────────────────────────────────────────────────────────────────────────────────────────
 
-  /** One call, of any kind. */
+  /** Waits for a random interval, then performs one random operation. */
   async #use(client: Client): Promise<void> {
     const { clients, rate } = this.#options;
     const { random } = client;
@@ -196,7 +208,7 @@ export class StoreWorkload {
     const call = drawCall(random);
     if (call.do === 'compact' && random.chance(0.8)) return;
     if (call.do !== 'compact') await this.#ask(client, call);
-    // What the observers have not heard of is still needed.
+    // Compact only revisions that all observers have already received.
     else
       await this.#compact(
         client,
@@ -204,7 +216,7 @@ export class StoreWorkload {
       );
   }
 
-  /** Changes several keys if nobody else did since they were read. */
+  /** Reads the keys, then updates three of them in a transaction if they have not changed since. */
   async #swap(client: Client): Promise<void> {
     const told = await this.#ask(client, { do: 'get', key: 'a', end: 'z' });
     const kvs = rangeIn(told);
@@ -225,7 +237,7 @@ export class StoreWorkload {
       });
   }
 
-  /** Holds a lease with some keys for a while, then revokes it, or lets it end. */
+  /** Holds a lease with two keys for a while, then revokes it or lets it expire. */
   async #lease(client: Client): Promise<void> {
     const { random } = client;
     const { signal } = this.#stop;
@@ -245,7 +257,10 @@ export class StoreWorkload {
     await this.#ask(client, { do: 'get', key: `${LEASED}/${lease}/`, end: `${LEASED}/${lease}0` });
   }
 
-  /** Whoever has the lock reads a key, and puts it while the place in line is still there. Nobody else may do so in between. */
+  /**
+   * Takes the lock, reads a key, and writes it if the lock's key still exists. The checker verifies that no other write
+   * came between the read and the write.
+   */
   async #lock(client: Client): Promise<void> {
     const { random } = client;
     const { signal } = this.#stop;
@@ -259,7 +274,7 @@ export class StoreWorkload {
     const kvs =
       held.kind === 'answer' ? rangeIn(await this.#ask(client, { do: 'get', key: GUARDED, end: '' })) : undefined;
     if (kvs !== undefined) {
-      // Now and then so long that the lease is over.
+      // Occasionally hold the lock so long that its lease expires.
       await pause(random.next() * (random.chance(0.1) ? 6_000 : 200), signal);
       const put = { do: 'put', key: GUARDED } as const;
       const look = { do: 'get', key, end: '' } as const;
@@ -286,7 +301,7 @@ export class StoreWorkload {
     return this.#send(client, isLease ? 'lease' : 'store', request, learner);
   }
 
-  /** Sends a request to any learner, or to the one that is given, and writes down what comes of it. */
+  /** Sends a request to the given learner, or to a random one, and records the outcome. */
   async #send(client: Client, kind: OperationKind, request: StoreRequest, learner?: Member): Promise<Told> {
     const { now, timeline } = this.#options;
     const found = this.#learners.find(({ member }) => member === learner) ?? client.random.pick(this.#learners);
@@ -295,7 +310,7 @@ export class StoreWorkload {
     const told = await ask(found.connection, request, { timeoutMs }, (text) => this.#odd(text));
     const returnedMs = now();
     if (told.kind === 'answer') this.#heard = Math.max(this.#heard, told.revision);
-    // A connection that hangs is not waited for.
+    // After a failure, replace the connection if it is stuck.
     if (told.kind === 'failure') found.connection.renewIfStuck();
     this.history.operations.push({ learner: found.member.id, request, calledMs, returnedMs, told });
     const outcome = told.kind === 'failure' ? told.outcome : 'ok';
@@ -305,19 +320,19 @@ export class StoreWorkload {
 
   // ── the end ────────────────────────────────────────────────────────────────────────────────────────────────────────────
 
-  /** Leases that have not ended; undefined if no learner says so. */
+  /** Returns the ids of the remaining leases, or undefined if no learner answers. */
   async #left(): Promise<bigint[] | undefined> {
     for (const { connection } of this.#learners)
       try {
         const { leases } = await connection.unary(LeaseService.leaseLeases, {}, { timeoutMs: TIMEOUT_MS });
         return leases.map(({ ID }) => ID);
       } catch {
-        // The next one may answer.
+        // Try the next learner.
       }
     return undefined;
   }
 
-  /** The hashes of some revisions at each learner, the last one among them. */
+  /** Records each learner's key hash at evenly spaced revisions up to and including `last`. */
   async #compare(last: number, signal: AbortSignal): Promise<void> {
     const compacted = this.history.operations.flatMap(({ request }) =>
       request.$case === 'compaction' ? Number(request.value.revision) : [],
@@ -328,7 +343,8 @@ export class StoreWorkload {
       for (const { member, connection } of this.#learners) {
         const request = { revision: BigInt(revision) };
         const hashed = () => connection.unary(MaintenanceService.hashKv, request, { timeoutMs: PATIENCE_MS });
-        // On an overloaded machine a ping can be late, which ends the connection. The last try says why if it lasts.
+        // Retry on UNAVAILABLE: on an overloaded machine a late ping can close the connection. If that persists, the
+        // final attempt throws the error.
         const { hash } =
           (await within(PATIENCE_MS, signal, () => hashed().catch(ignoreUnavailable))) ?? (await hashed());
         this.history.hashes.push({ learner: member.id, revision, hash });

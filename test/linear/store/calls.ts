@@ -1,7 +1,7 @@
-/** What clients do with a store: few keys, so that they meet. */
+/** Draws random store operations. They use only a few keys, so that they conflict. */
 import type { Prng } from '../../support/prng.ts';
 
-/** `back`: a revision, so many before the newest one that a client has heard of. */
+/** A store operation. `back` selects a revision: that many before the newest one that any client has seen. */
 export type StoreCall =
   | {
       readonly do: 'get';
@@ -14,21 +14,24 @@ export type StoreCall =
   | { readonly do: 'delete'; readonly key: string; readonly end: string }
   | {
       readonly do: 'txn';
-      /** Whether the version of this key is so high, or was put after a revision. */
+      /**
+       * The key to compare. The condition is that its version equals `version`, or that it was modified after the
+       * revision `after` steps back.
+       */
       readonly if: string;
       readonly version?: number | undefined;
       readonly after?: number | undefined;
       readonly then: readonly StoreCall[];
       readonly else: readonly StoreCall[];
     }
-  /** Puts all of these keys, if none was changed after the revision at which it was read; 0: if it is not there. */
+  /** Puts all these keys if each still has the given modification revision; 0 requires that the key does not exist. */
   | { readonly do: 'swap'; readonly keys: readonly { readonly key: string; readonly revision: number }[] }
   | { readonly do: 'compact'; readonly back: number }
   | { readonly do: 'grant'; readonly lease: number; readonly ttl: number }
   | { readonly do: 'renew' | 'revoke'; readonly lease: number };
 
 export const KEYS = ['a', 'b', 'c', 'd', 'e', 'f'];
-/** One key, some, and all. */
+/** Range ends to draw from: '' selects one key, a letter a bounded range, and '\0' all keys from the start key on. */
 const ENDS = ['', '', 'd', 'z', '\0'];
 
 export function drawCall(prng: Prng): StoreCall {
@@ -38,7 +41,7 @@ export function drawCall(prng: Prng): StoreCall {
   return drawOp(prng, KEYS, true);
 }
 
-/** No key is changed twice: the first ones are deleted, the others put. */
+/** Draws a transaction. Each operation of a branch uses a different key, because etcd forbids changing a key twice. */
 function drawTxn(prng: Prng): StoreCall {
   const ops = (): StoreCall[] =>
     Array.from({ length: prng.below(4) }, (_, at) => drawOp(prng, KEYS.slice(at, at + 1), false));

@@ -1,4 +1,4 @@
-/** What clients of a store remember: each call with its answer, and what watches were told, on one clock. */
+/** The recorded history of a store: every call with its outcome and every watch response, timed with one clock. */
 import type { Outcome } from '../../../shared/base/errors.ts';
 import type { LockRequest, LockResponse, UnlockRequest } from '../../../shared/wire/gen-store/etcd/lock.ts';
 import type { RangeRequest, RangeResponse } from '../../../shared/wire/gen-store/etcd/rpc.ts';
@@ -17,13 +17,13 @@ export type StoreResponse =
   | { readonly $case: 'range'; readonly value: RangeResponse }
   | { readonly $case: 'lock'; readonly value: LockResponse };
 
-/** What a client was told: an answer with its revision, a refusal of the store, or how the call failed. */
+/** The outcome of a call: a response with its revision, a refusal by the store, or a failure such as a timeout. */
 export type Told =
   | { readonly kind: 'answer'; readonly revision: number; readonly response: StoreResponse }
   | { readonly kind: 'refusal'; readonly reason: string }
   | { readonly kind: 'failure'; readonly outcome: Outcome };
 
-/** One call to one learner. Values that different calls put differ. */
+/** One call to one learner. Every put must use a distinct value. */
 export interface StoreOperation {
   readonly learner: number;
   readonly request: StoreRequest;
@@ -32,16 +32,16 @@ export interface StoreOperation {
   readonly told: Told;
 }
 
-/** One answer to a watch. */
+/** One response to a watch, with the learner that sent it and its arrival time. */
 export interface HeardAt {
   readonly learner: number;
   readonly atMs: number;
-  /** Where the stream began that told it; 0: with the next change. */
+  /** The start revision of the stream that delivered the response; 0 means the next change. */
   readonly from: number;
   readonly heard: Heard;
 }
 
-/** A watch, over all streams on which it went on. */
+/** The responses of one watch, across all its reconnects. */
 export interface WatchHistory {
   readonly name: string;
   readonly key: string;
@@ -49,7 +49,10 @@ export interface WatchHistory {
   readonly heard: HeardAt[];
 }
 
-/** The holder of a lock read a key and then put it: both answers say when it was changed before. */
+/**
+ * A read and a following put of one key by a lock's holder. `read` and `replaced` are the key's modification revisions
+ * that each saw; they differ if another client wrote in between.
+ */
 export interface LockedWrite {
   readonly lock: string;
   readonly read: number;
@@ -66,11 +69,11 @@ export interface Hashed {
 export interface StoreHistory {
   readonly operations: StoreOperation[];
   readonly watches: WatchHistory[];
-  /** By revision, as the first one told it who watched all keys. */
+  /** The changes of each revision, as first reported by a watch of all keys. */
   readonly changes: Map<number, readonly Change[]>;
   readonly locked: LockedWrite[];
   readonly hashes: Hashed[];
-  /** Those that were left in the end. */
+  /** The ids of the leases that had not expired at the end of the run. */
   readonly leases: bigint[];
 }
 

@@ -1,7 +1,7 @@
 /**
- * Judges the history of a store by its revisions. Each answer names one, and each revision is one change of keys, so the order of all calls is
- * known: it only has to be looked at whether the model gives the same answers in that order, and whether the order agrees with the times of the
- * calls. What changed is what watches of all keys were told; every change must have been asked for, once.
+ * Checks a store's history using its revisions. Every response names a revision and every revision is one write, so the
+ * order of the calls is known without a search. The model must give the same responses in that order, and the order
+ * must agree with real time. The changes come from watches of all keys, and each must have been requested exactly once.
  */
 import type { KeyValue } from '../../../shared/wire/gen-store/etcd/kv.ts';
 import type { PutRequest, RangeRequest, TxnRequest } from '../../../shared/wire/gen-store/etcd/rpc.ts';
@@ -13,7 +13,7 @@ import { pairs } from './pairs.ts';
 import { Seen } from './seen.ts';
 import { eventOf, nextOf, whyNot } from './watched.ts';
 
-/** Sentences; empty when all is in order. */
+/** Returns descriptions of all violations in the history; empty if there are none. */
 export function judgeStore(history: StoreHistory): string[] {
   const judge = new StoreJudge(history);
   judge.run();
@@ -32,17 +32,20 @@ class StoreJudge {
   readonly #seen = new Seen();
   readonly #seenAt = new Map<number, Seen>();
   readonly #leases: LeaseJudge;
-  /** Calls that were told that they changed something, by the revision. */
+  /** The calls whose response reports a change, by revision. */
   readonly #changing = new Map<number, StoreOperation>();
-  /** The other answers. */
+  /** The answered calls that changed no key, by the revision in their response. */
   readonly #looking = new Map<number, StoreOperation[]>();
-  /** By the values that they put. */
+  /** The calls that put a value, keyed by that value. */
   readonly #owners = new Map<string, StoreOperation>();
   readonly #compactions: StoreOperation[] = [];
   readonly #ofLines: readonly StoreOperation[];
-  /** When a call took effect that was not told. */
+  /** The revision in which each write took effect, whether or not its client got a response. */
   readonly #effects = new Map<StoreOperation, number>();
-  /** Revisions that only deleted keys, with the calls whose outcome is unknown and that would have done the same. */
+  /**
+   * For each revision that only deleted keys and has no known cause: the calls with an unknown outcome that could have
+   * caused it.
+   */
   readonly #deletions = new Map<number, readonly StoreOperation[]>();
 
   constructor(history: StoreHistory) {
@@ -120,7 +123,10 @@ class StoreJudge {
     this.#model.take(changes ?? []);
   }
 
-  /** A revision that a call made, by its answer or by the values. */
+  /**
+   * Checks a revision against the call that caused it, which was identified by its response or by the value that it
+   * put.
+   */
   #check(revision: number, changes: readonly Change[], operation: StoreOperation): void {
     const { request, told } = operation;
     const before = this.#effects.get(operation);
@@ -138,7 +144,10 @@ class StoreJudge {
     this.#inTime(operation, revision, 1);
   }
 
-  /** Nobody was told of it, and no value says whose it is. */
+  /**
+   * Handles a revision that no response or value attributes to a call. It must match a deletion or transaction with an
+   * unknown outcome.
+   */
   #suspect(revision: number, changes: readonly Change[]): void {
     const suspects = this.#history.operations.filter(
       ({ request, told, calledMs }) =>
@@ -153,7 +162,7 @@ class StoreJudge {
     else this.#fault(`revision ${revision} changed ${listed(changes)}, which nobody asked for`);
   }
 
-  /** Whether a lease was over, and all of its keys with it. */
+  /** Whether the revision deletes exactly the keys of one lease. If so, records that the lease has ended. */
   #isEndOfLease(revision: number, changes: readonly Change[]): boolean {
     const { keys, leases } = this.#model;
     const gone = changes.map(({ key, kv }) => (kv === undefined ? keys.get(key)?.lease : undefined));
@@ -164,7 +173,7 @@ class StoreJudge {
     return true;
   }
 
-  /** Whether somebody took a place in the line for a lock, or gave it back. */
+  /** Whether the revision creates or deletes a key in a lock's queue, on behalf of a lock or unlock call. */
   #isOfLine(revision: number, [change, ...others]: readonly Change[]): boolean {
     if (change === undefined || others.length > 0) return false;
     const { key, kv } = change;
@@ -181,7 +190,7 @@ class StoreJudge {
 
   // ── answers ────────────────────────────────────────────────────────────────────────────────────────────────────────────
 
-  /** The answers as of this revision that changed no key. */
+  /** Checks the responses at this revision that changed no key. */
   #look(revision: number): void {
     const { keys } = this.#model;
     for (const operation of this.#looking.get(revision) ?? []) {
@@ -206,7 +215,7 @@ class StoreJudge {
   }
 
   #read(request: RangeRequest, revision: number): StoreResponse | string {
-    // Whether something was compacted is looked at apart: no revision says when.
+    // Compaction is checked separately in `#compact`, because it has no revision of its own.
     if (request.revision > revision) return 'a refusal';
     return { $case: 'range', value: this.#model.range(request, { revision, compacted: -1 }) };
   }
@@ -218,7 +227,10 @@ class StoreJudge {
       );
   }
 
-  /** What was seen before a call began must lie before it; for a serializable read, only what the same learner had shown. */
+  /**
+   * Checks real-time order: a call's revision must be at least that of anything seen before it began, and greater for a
+   * write (`later` is 1). For a serializable read, only the same learner's responses count.
+   */
   #inTime({ learner, request, calledMs }: StoreOperation, revision: number, later: 0 | 1): void {
     const isLocal = isSerializable(request);
     const known = (isLocal ? this.#seenAt.get(learner) : this.#seen)?.before(calledMs) ?? 1;
@@ -228,12 +240,15 @@ class StoreJudge {
       );
   }
 
-  /** No revision says when a compaction took effect: some time after it was asked for, and before it was answered. */
+  /**
+   * Checks a call's outcome against compactions. A compaction has no revision of its own, so it may have taken effect
+   * at any time between its call and its response.
+   */
   #compact({ request, calledMs, returnedMs, told }: StoreOperation): void {
     const mayBe = this.#compacted((each) => each.request !== request && each.calledMs < returnedMs);
     const isSure = this.#compacted((each) => each.told.kind === 'answer' && each.returnedMs < calledMs);
     const asked = oldestIn(request);
-    // Of a transaction, only one branch is read.
+    // Transactions are exempt, because the old revision may be in the branch that did not run.
     if (told.kind === 'answer' && asked < isSure && request.$case !== 'txn' && !isSerializable(request))
       this.#fault(`a ${request.$case} of revision ${asked} was answered after a compaction at ${isSure}`);
     if (told.kind !== 'refusal' || LEASE_OVER.has(told.reason)) return;
@@ -243,7 +258,7 @@ class StoreJudge {
     if (!isRight) this.#fault(`a ${request.$case} was refused: ${told.reason}`);
   }
 
-  /** The greatest revision of some compactions. */
+  /** Returns the greatest revision among the compactions that `counts` selects, or -1. */
   #compacted(counts: (operation: StoreOperation) => boolean): number {
     const revisions = this.#compactions.filter(counts).map(({ request }) => oldestIn(request));
     return Math.max(-1, ...revisions);
@@ -264,7 +279,7 @@ class StoreJudge {
     }
   }
 
-  /** When the clients had ended, all leases came to their end, too. */
+  /** Checks that all leases expired after the clients stopped, and that their keys were deleted. */
   #finish(): void {
     const left = new Set(this.#history.leases);
     for (const lease of left) this.#fault(`lease ${lease} does not end`);
@@ -282,13 +297,13 @@ class StoreJudge {
   }
 }
 
-/** The revisions for which no call is left. */
+/** Matches each deletion revision to a different call, and returns the revisions left without one. */
 function unpaired(deletions: ReadonlyMap<number, readonly StoreOperation[]>): number[] {
   const found = pairs(deletions);
   return [...deletions.keys()].filter((revision) => !found.has(revision));
 }
 
-/** The key of a lease in the line for a lock. */
+/** Returns the key that represents a lease in a lock's queue. */
 function placeOf({ name, lease }: { readonly name: Uint8Array; readonly lease: bigint }): string {
   return `${text(name)}/${lease.toString(16)}`;
 }
@@ -313,17 +328,17 @@ function hasChanged(response: StoreResponse): boolean {
   );
 }
 
-/** Whether a learner may answer without asking others. */
+/** Whether the response may carry a stale revision, because a learner can answer from its local state. */
 function isSerializable(request: StoreRequest): boolean {
   if (request.$case === 'range') return request.value.serializable;
-  // Its revision is that from before the renewal.
+  // The response to a renewal carries the revision from before the renewal.
   if (request.$case === 'leaseKeepAlive') return true;
   if (request.$case !== 'txn') return false;
   const reads = readsOf(request.value);
   return reads.length > 0 && reads.every((each) => each?.serializable === true);
 }
 
-/** The oldest revision that a request is about; Infinity: the present one. */
+/** Returns the oldest revision that a request refers to, or Infinity if it uses only the current one. */
 function oldestIn(request: StoreRequest): number {
   if (request.$case === 'compaction') return Number(request.value.revision);
   const reads = request.$case === 'range' ? [request.value] : request.$case === 'txn' ? readsOf(request.value) : [];
@@ -332,19 +347,19 @@ function oldestIn(request: StoreRequest): number {
   );
 }
 
-/** The reads of a transaction, with undefined for everything else. */
+/** Returns the range requests in both branches of a transaction, with undefined for each other operation. */
 function readsOf({ success, failure }: TxnRequest): (RangeRequest | undefined)[] {
   return [...success, ...failure].map(({ request }) => (request?.$case === 'requestRange' ? request.value : undefined));
 }
 
 const listed = (changes: readonly Change[]): string => changes.map(eventOf).join(', ') || 'nothing';
 
-/** Members and clusters have numbers of their own. */
+/** Header fields that `plain` leaves out, because they depend on the member and the cluster. */
 const OWN: ReadonlySet<string> = new Set(['clusterId', 'memberId', 'raftTerm']);
 
 const shown = (value: unknown): string => JSON.stringify(plain(value));
 
-/** Numbers and text in place of bigints and bytes, for people and files. */
+/** Converts a message for JSON output: bigints become numbers and bytes become strings. */
 export function plain(value: unknown): unknown {
   if (typeof value === 'bigint') return Number(value);
   if (value instanceof Uint8Array) return text(value);

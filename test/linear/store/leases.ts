@@ -1,19 +1,22 @@
-/** Judges the leases of a store: none ends early, none lives again, and its keys go with it. */
+/** Checks a store's leases: none may expire early or come back to life, and a lease's keys must be deleted with it. */
 import type { StoreOperation, StoreRequest } from './history.ts';
 import type { Seen } from './seen.ts';
 
-/** The clock of a store has whole milliseconds. */
+/** Tolerance for rounding: the store's clock counts whole milliseconds. */
 const MARGIN_MS = 1;
-/** How a store refuses what a lease that is over would have to be there for. */
+/** The error messages with which the store refuses a request because its lease has ended. */
 export const LEASE_OVER: ReadonlySet<string> = new Set(['requested lease not found', 'session is expired']);
 
 interface Lease {
-  /** Until when it certainly lives, by the last grant or renewal that was answered, and when that was asked for. */
+  /**
+   * The time until which the lease must live according to the acknowledged grants and renewals, and when the latest of
+   * those was sent.
+   */
   untilMs: number;
   askedMs: number;
-  /** When somebody first asked for its end. */
+  /** When a revocation was first sent. */
   revokedMs: number;
-  /** When it was first known to be over. */
+  /** When a client first saw that the lease had ended. */
   overMs: number;
 }
 
@@ -29,7 +32,7 @@ export class LeaseJudge {
     this.#seen = seen;
   }
 
-  /** Its keys were deleted. */
+  /** Records that a lease's keys were deleted in this revision. */
   ended(lease: bigint, revision: number): void {
     this.#ends.set(lease, revision);
   }
@@ -50,7 +53,7 @@ export class LeaseJudge {
     return [...early, ...this.#operations.flatMap((operation) => this.#shown(operation))];
   }
 
-  /** What shows that a lease lives, or is to end. */
+  /** Records a grant, renewal or revocation of a lease. */
   #live({ request, calledMs, told }: StoreOperation): void {
     const id = leaseIn(request);
     if (id === 0n) return;
@@ -65,7 +68,10 @@ export class LeaseJudge {
     lease.askedMs = Math.max(lease.askedMs, calledMs);
   }
 
-  /** What shows that it is over. One whose grant has no answer may yet begin. */
+  /**
+   * Records a response which shows that a lease has ended. A lease without an acknowledged grant is skipped, because it
+   * may not have begun yet.
+   */
   #refused({ request, returnedMs, told }: StoreOperation): void {
     const id = leaseIn(request);
     const isRefused = told.kind === 'refusal' && LEASE_OVER.has(told.reason);
@@ -79,7 +85,7 @@ export class LeaseJudge {
     if (lease !== undefined) lease.overMs = Math.min(lease.overMs, atMs);
   }
 
-  /** A read that began when a lease was known to be over shows none of its keys. */
+  /** Checks that a linearizable read which began after a lease was known to have ended shows none of its keys. */
   #shown({ request, calledMs, told }: StoreOperation): string[] {
     if (request.$case !== 'range' || request.value.serializable || request.value.revision > 0n) return [];
     const kvs = told.kind === 'answer' && told.response?.$case === 'range' ? told.response.value.kvs : [];
@@ -88,7 +94,7 @@ export class LeaseJudge {
   }
 }
 
-/** The lease that a request is about; 0n: none. */
+/** Returns the id of the lease that a request refers to, or 0n if there is none. */
 function leaseIn(request: StoreRequest): bigint {
   switch (request.$case) {
     case 'leaseGrant':

@@ -1,4 +1,4 @@
-/** What the model of a store takes and gives, in the messages of etcd. */
+/** The request and response types of the store's model, built from etcd's messages. */
 import type * as Etcd from '../../../shared/wire/gen-store/etcd/rpc.ts';
 
 interface Case<Name extends string, Value> {

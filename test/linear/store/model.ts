@@ -1,6 +1,6 @@
 /**
- * What the store should be, worked out beside the shipped state machine: all versions of all keys, one after the other, without rows, sweeps
- * or a clock. When a lease ends by itself is not said here; `end` takes it as it came.
+ * An independent model of the store, which keeps a full copy of the keys for every revision and has no rows, sweeps or
+ * clock. It does not decide when a lease expires; the caller reports that with `end`.
  */
 import { Refusal } from '../../../shared/kv/errors.ts';
 import type { KeyValue } from '../../../shared/wire/gen-store/etcd/kv.ts';
@@ -26,20 +26,20 @@ type Version = ReadonlyMap<string, KeyValue>;
 export interface Change {
   readonly revision: number;
   readonly key: string;
-  /** Undefined: it was deleted. */
+  /** The key's new value and metadata; undefined if the key was deleted. */
   readonly kv: KeyValue | undefined;
 }
 
-/** Which revisions can be read. */
+/** The range of readable revisions: the current one, and that of the last compaction. */
 export interface Readable {
   readonly revision: number;
   readonly compacted: number;
 }
 
 export class StoreModel {
-  /** By revision. An empty store is at 1. */
+  /** The keys at each revision, indexed by revision. An empty store is at revision 1. */
   readonly #versions: Version[] = [new Map(), new Map()];
-  /** Seconds to live, by lease. */
+  /** The TTL in seconds of each live lease, by id. */
   readonly leases = new Map<bigint, bigint>();
   compacted = -1;
 
@@ -47,26 +47,26 @@ export class StoreModel {
     return this.#versions.length - 1;
   }
 
-  /** The keys as they are. */
+  /** The keys at the current revision. */
   get keys(): Version {
     return this.#versions.at(-1) ?? new Map<string, KeyValue>();
   }
 
-  /** Does what a request wants, and returns its result. */
+  /** Applies a request and returns its result. */
   run(request: Request): Result {
     const { draft, error, response } = this.#draw(request);
     this.#add(draft);
     return { error, revision: BigInt(this.revision), response };
   }
 
-  /** What a request that changes keys alone would give and change. It changes nothing. */
+  /** Returns the result and changes that a put, deletion or transaction would have, without applying it. */
   preview(request: Request): { readonly result: Result; readonly changes: readonly Change[] } {
     const { draft, error, response } = this.#draw(request);
     const { keys, revision } = draft;
     return { result: { error, revision: BigInt(revision), response }, changes: between(this.keys, keys, revision) };
   }
 
-  /** The next revision, as somebody else tells of it. */
+  /** Adds the next revision from changes observed elsewhere, such as by a watch. */
   take(changes: readonly Change[]): void {
     const keys = new Map(this.keys);
     for (const { key, kv } of changes)
@@ -75,7 +75,7 @@ export class StoreModel {
     this.#versions.push(keys);
   }
 
-  /** A lease is over, and so are its keys. */
+  /** Ends a lease and deletes its keys. */
   end(lease: bigint): void {
     const draft = new Draft(this);
     for (const [key, kv] of this.keys) if (kv.lease === lease) draft.delete(key);
@@ -83,7 +83,7 @@ export class StoreModel {
     this.leases.delete(lease);
   }
 
-  /** `draft`: a transaction that may have changed something before. */
+  /** Evaluates a range request. Inside a transaction, `draft` holds the transaction's earlier changes. */
   range({ key, rangeEnd, revision }: RangeRequest, now: Readable, draft?: Draft): RangeResponse {
     if (revision > now.revision) throw new Refusal('mvcc: required revision is a future revision');
     if (revision > 0n && revision < now.compacted) throw new Refusal('mvcc: required revision has been compacted');
@@ -94,7 +94,7 @@ export class StoreModel {
     return { header: headerOf(draft?.revision ?? now.revision), kvs, more: false, count: BigInt(kvs.length) };
   }
 
-  /** What happened from one revision to another, both included, by revision and key. */
+  /** Returns the changes in the revisions `from` to `to` inclusive, ordered by revision and key. */
   changes(from: number, to: number): Change[] {
     const changes: Change[] = [];
     for (let revision = Math.max(1, from); revision <= to; revision++)
@@ -102,7 +102,7 @@ export class StoreModel {
     return changes;
   }
 
-  /** A request that is refused leaves an unchanged draft. */
+  /** Evaluates a request on a new draft. A refused request returns an unchanged draft. */
   #draw(request: Request): {
     readonly draft: Draft;
     readonly error: string;
@@ -180,7 +180,10 @@ export class StoreModel {
     }
   }
 
-  /** Clients compare versions and revisions alone. */
+  /**
+   * Evaluates a transaction's comparison. Only the version and modification-revision comparisons that the test clients
+   * send are supported.
+   */
   #holds({ key, result, targetUnion }: Compare): boolean {
     const kv = this.keys.get(text(key));
     if (targetUnion?.$case === 'version' && result === Wanted.EQUAL) return (kv?.version ?? 0n) === targetUnion.value;
@@ -192,7 +195,7 @@ export class StoreModel {
   }
 }
 
-/** The next version, while a request is at it. */
+/** The next version of the keys, while a request is modifying them. */
 class Draft {
   readonly keys: Map<string, KeyValue>;
   isChanged = false;
@@ -207,7 +210,7 @@ class Draft {
     return this.#before + (this.isChanged ? 1 : 0);
   }
 
-  /** Returns what was there before. */
+  /** Sets a key, and returns its previous value. */
   put(key: Uint8Array, value: Uint8Array, lease: bigint): KeyValue | undefined {
     this.isChanged = true;
     const before = this.keys.get(text(key));
@@ -222,7 +225,7 @@ class Draft {
   }
 }
 
-/** What became of keys from one version to the next, by key. */
+/** Returns the differences between two versions, sorted by key. */
 function between(before: Version = new Map(), after: Version = new Map(), revision: number): Change[] {
   const keys = new Set([...before.keys(), ...after.keys()]);
   return [...keys].sort().flatMap((key) => {

@@ -1,7 +1,7 @@
-/** Gives as many as possible of those who need one a partner of their own, out of those that fit each. */
+/** Computes a maximum bipartite matching: pairs as many seekers as possible with distinct partners from their lists. */
 export function pairs<Seeker, Partner>(fitting: ReadonlyMap<Seeker, readonly Partner[]>): ReadonlyMap<Seeker, Partner> {
   const takenBy = new Map<Partner, Seeker>();
-  /** Whoever has a partner moves to another one if that makes room. */
+  /** Finds an augmenting path: a seeker may take another's partner if that other seeker can move to a different one. */
   const find = (seeker: Seeker, asked: Set<Partner>): boolean =>
     (fitting.get(seeker) ?? []).some((partner) => {
       if (asked.has(partner)) return false;

@@ -1,4 +1,4 @@
-/** Calls in the messages of etcd. */
+/** Converts the store operations of calls.ts into etcd request messages. */
 import {
   Compare,
   Compare_CompareResult as Wanted,
@@ -16,7 +16,7 @@ import type { Request } from './messages.ts';
 
 type Get = Extract<StoreCall, { readonly do: 'get' }>;
 
-/** `heard`: the newest revision that clients have heard of. */
+/** Builds a range request. The second argument is the newest revision that any client has seen. */
 export function rangeOf({ key, end, back, serializable = false }: Get, heard: number): RangeRequest {
   return RangeRequest.fromPartial({
     key: Buffer.from(key),
@@ -26,7 +26,7 @@ export function rangeOf({ key, end, back, serializable = false }: Get, heard: nu
   });
 }
 
-/** `value`: what is put; every call has its own. */
+/** Builds a write request. `value` is the value to put, which must be unique to the call. */
 export function requestOf(call: Exclude<StoreCall, Get>, heard: number, value: string): Request {
   switch (call.do) {
     case 'put':
@@ -70,7 +70,7 @@ export function requestOf(call: Exclude<StoreCall, Get>, heard: number, value: s
   }
 }
 
-/** So many revisions back, and none before the first. */
+/** Returns the revision that is `back` before the newest one seen, but at least 1. */
 export function revisionOf(back: number, heard: number): number {
   return Math.max(1, heard - back);
 }

@@ -1,4 +1,4 @@
-/** Which revision somebody had seen by when. */
+/** Records when clients saw each revision, for checks of real-time order. */
 export class Seen {
   readonly #sightings: { readonly atMs: number; revision: number }[] = [];
   #isSorted = true;
@@ -8,19 +8,19 @@ export class Seen {
     this.#isSorted = false;
   }
 
-  /** The greatest revision that had been seen before this moment; 1 is that of an empty store. */
+  /** Returns the greatest revision seen before `atMs`, or 1 (an empty store) if there is none. */
   before(atMs: number): number {
     const sightings = this.#sorted();
     return sightings[firstOf(sightings, (each) => each.atMs >= atMs) - 1]?.revision ?? 1;
   }
 
-  /** When this revision, or a later one, was first seen; Infinity: never. */
+  /** Returns when this revision or a later one was first seen, or Infinity if never. */
   first(revision: number): number {
     const sightings = this.#sorted();
     return sightings[firstOf(sightings, (each) => each.revision >= revision)]?.atMs ?? Infinity;
   }
 
-  /** By time, each with the greatest revision up to then. */
+  /** Returns the sightings sorted by time, each with the greatest revision seen up to then. */
   #sorted(): readonly { readonly atMs: number; readonly revision: number }[] {
     if (!this.#isSorted) {
       this.#sightings.sort((a, b) => a.atMs - b.atMs);
@@ -32,7 +32,10 @@ export class Seen {
   }
 }
 
-/** The first place at which something holds that holds from there on. */
+/**
+ * Binary search: returns the index of the first item for which `holds` is true. It must be true for all later items
+ * too.
+ */
 function firstOf<T>(items: readonly T[], holds: (item: T) => boolean): number {
   let [low, high] = [0, items.length];
   while (low < high) {

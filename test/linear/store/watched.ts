@@ -1,4 +1,4 @@
-/** What watches of a store are told, and whether it can be so. */
+/** The responses that a watch receives, and their check against the store's model. */
 import { isWithin, text } from './model.ts';
 import type { Change, StoreModel } from './model.ts';
 
@@ -10,24 +10,26 @@ export type Heard =
 export interface Watch {
   readonly key: string;
   readonly end: string;
-  /** Where its present stream began; 0: with the next change. */
+  /** The start revision of the watch's current stream; 0 means the next change. */
   readonly from: number;
-  /** It has had everything below; 0 until it has begun. */
+  /**
+   * The watch has received all events below this revision; 0 until a watch without a start revision has been created.
+   */
   readonly next: number;
 }
 
-/** `7 a=12 1 0`, with its version and its lease, or `7 a` for a deletion. */
+/** Formats a change as `7 a=12 1 0` (revision, key=value, version, lease), or as `7 a` for a deletion. */
 export function eventOf({ revision, key, kv }: Change): string {
   return kv === undefined ? `${revision} ${key}` : `${revision} ${key}=${text(kv.value)} ${kv.version} ${kv.lease}`;
 }
 
-/** Where a watch goes on. */
+/** Returns the revision at which a watch continues after this response. */
 export function nextOf({ from, next }: Watch, { kind, revision }: Heard): number {
   if (kind === 'created') return from === 0 ? revision + 1 : next;
   return kind === 'compacted' ? revision : Math.max(next, revision + 1);
 }
 
-/** Why a watch cannot have been told this; undefined if it can. */
+/** Returns why this response is wrong for the watch, or undefined if it is correct. */
 export function whyNot(model: StoreModel, { key, end, from, next }: Watch, heard: Heard): string | undefined {
   const { kind, revision } = heard;
   if (kind === 'created') return undefined;
