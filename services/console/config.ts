@@ -10,7 +10,7 @@ import { hostPort, integer, optional, setting, text, yesNo } from '../../shared/
 import type { Configured } from '../../shared/host/main.ts';
 import { RIGHTS } from './api/protocol.ts';
 import type { ConsoleOptions } from './server/console.ts';
-import type { Setting } from './server/route.ts';
+import type { ConsoleContext } from './server/route.ts';
 
 const TOKEN = { pattern: /^[!-~]{16,256}$/, must: '16 to 256 printable characters without spaces' };
 
@@ -110,9 +110,9 @@ const FOR_VIEWS = [
 ] as const;
 
 /** Builds the server's options. Throws FAILED_PRECONDITION if the token file is unreadable or invalid. */
-export function optionsOf(
+export function buildOptions(
   { config, shown }: Pick<Configured<Config>, 'config' | 'shown'>,
-  variables: Setting['env'],
+  variables: ConsoleContext['env'],
 ): Omit<ConsoleOptions, 'page' | 'log'> {
   const env = { ...variables, ...Object.fromEntries(FOR_VIEWS.map((key) => [envOf(key), config[key]?.toString()])) };
   const isFlag = (key: keyof Config): boolean => shown[key]?.includes('(--') === true;
@@ -132,12 +132,12 @@ export function optionsOf(
     isInsecure: config['http.insecure'],
     rights: config.allow,
     recording: config.recording,
-    token: config['token.file'] === undefined ? config.token : tokenIn(config['token.file']),
+    token: config['token.file'] === undefined ? config.token : readTokenFile(config['token.file']),
     https: cert === undefined || key === undefined ? undefined : { cert, key, users },
   };
 }
 
-function tokenIn(name: string): string {
+function readTokenFile(name: string): string {
   let token: string;
   try {
     token = decodeFile(readFileSync(name)).trim();

@@ -6,9 +6,9 @@ import { Lifecycle } from '../../shared/process/lifecycle.ts';
 import { configure, runMain } from '../../shared/host/main.ts';
 import { createLogger } from '../../shared/process/telemetry/logger.ts';
 import { standardOutput } from '../../shared/process/telemetry/output.ts';
-import { consoleSettings, optionsOf } from './config.ts';
+import { consoleSettings, buildOptions } from './config.ts';
 import { startConsole } from './server/console.ts';
-import { supervisorOf } from './supervisor.ts';
+import { connectSupervisor } from './supervisor.ts';
 
 const SUMMARY = 'serves a web page that shows what a cluster decides, and why.';
 /** The directory of the bundled page, which the build writes next to this file. */
@@ -26,8 +26,8 @@ runMain(async () => {
   });
   for (const warning of warnings) log.warn({}, warning);
   log.info({ settings: shown }, 'starting');
-  const supervisor = supervisorOf(process);
-  const options = optionsOf(configured, process.env);
+  const supervisor = connectSupervisor(process);
+  const options = buildOptions(configured, process.env);
   const running = await startConsole({ ...options, page: PAGE, log, processes: supervisor?.processes });
   lifecycle.onStop('console', running.close);
   // Under `npm start`, stdout goes to a log file. The URL contains the token, so send it to the supervisor instead.

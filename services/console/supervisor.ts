@@ -8,7 +8,7 @@ import type { Code, Outcome } from '../../shared/base/errors.ts';
 import type { Role } from './api/protocol.ts';
 import type { Processes } from './server/route.ts';
 
-export type Hurt = Awaited<ReturnType<Processes['hurt']>>;
+export type FaultedList = Awaited<ReturnType<Processes['listFaulted']>>;
 
 export interface Order {
   readonly what: 'kill' | 'pause' | 'revive';
@@ -24,7 +24,7 @@ export type FromConsole = { readonly url: string } | { readonly call: number; re
 
 export interface FromSupervisor {
   readonly call: number;
-  readonly hurt: Hurt;
+  readonly faulted: FaultedList;
   readonly error?: { readonly code: Code; readonly message: string; readonly outcome: Outcome };
 }
 
@@ -34,7 +34,7 @@ export interface Supervisor {
 }
 
 /** Connects to the supervisor. Returns undefined unless `npm start` launched this process. */
-export function supervisorOf(self: NodeJS.Process): Supervisor | undefined {
+export function connectSupervisor(self: NodeJS.Process): Supervisor | undefined {
   if (self.send === undefined || self.env['SYNOD_SUPERVISED'] !== '1') return undefined;
   const waiting = new Map<number, (answer: FromSupervisor) => void>();
   let calls = 0;
@@ -44,28 +44,28 @@ export function supervisorOf(self: NodeJS.Process): Supervisor | undefined {
       message: 'the process that runs the cluster is gone',
       outcome: 'unknown',
     } as const;
-    for (const [call, answer] of waiting) answer({ call, hurt: [], error });
+    for (const [call, answer] of waiting) answer({ call, faulted: [], error });
   };
   const send = (message: FromConsole): void => {
     self.send?.(message, undefined, {}, (error) => error === null || giveUp());
   };
   self.on('disconnect', giveUp).on('message', (answer: FromSupervisor) => waiting.get(answer.call)?.(answer));
-  const ask = async (order?: Order): Promise<Hurt> => {
+  const ask = async (order?: Order): Promise<FaultedList> => {
     const call = calls++;
-    const { hurt, error } = await new Promise<FromSupervisor>((resolve) => {
+    const { faulted, error } = await new Promise<FromSupervisor>((resolve) => {
       waiting.set(call, resolve);
       send({ call, order });
     });
     waiting.delete(call);
     if (error !== undefined) throw new SynodError(error.code, error.message, error.outcome);
-    return hurt;
+    return faulted;
   };
   return {
     announce: (url) => send({ url }),
     processes: {
       signal: (role, id, what) => ask({ what, role, id }).then(() => undefined),
       revive: (role, id) => ask({ what: 'revive', role, id }).then(() => undefined),
-      hurt: () => ask(),
+      listFaulted: () => ask(),
     },
   };
 }

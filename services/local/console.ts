@@ -4,7 +4,7 @@
 import type { ChildProcess } from 'node:child_process';
 import { join } from 'node:path';
 import { programFile } from '../../shared/process/package-files.ts';
-import type { FromConsole, FromSupervisor, Hurt, Order } from '../console/supervisor.ts';
+import type { FromConsole, FromSupervisor, FaultedList, Order } from '../console/supervisor.ts';
 import { SynodError, messageOf } from '../../shared/base/errors.ts';
 import { DEFAULT_TIMING } from '../../shared/base/timing.ts';
 import type { TlsFiles } from '../../shared/client/index.ts';
@@ -127,15 +127,15 @@ export class LocalConsole {
       if (order !== undefined && !this.#options.faults)
         throw new SynodError('PERMISSION_DENIED', 'the cluster was started without --faults');
       // While the cluster is stopping, ignore an order to revive a member, and refuse one to kill or pause.
-      if (order === undefined || (this.#isStopping && order.what === 'revive')) return { hurt: members.all };
+      if (order === undefined || (this.#isStopping && order.what === 'revive')) return { faulted: members.all };
       if (this.#isStopping) throw new SynodError('UNAVAILABLE', 'the cluster is stopping');
       if (await members.obey(order))
         this.#options.say(`The console has ${DONE[order.what]} ${order.role} ${order.id}.`);
-      return { hurt: members.all };
+      return { faulted: members.all };
     } catch (error) {
       const { code, outcome } =
         error instanceof SynodError ? error : ({ code: 'INTERNAL', outcome: 'unknown' } as const);
-      return { hurt: members.all, error: { code, message: messageOf(error), outcome } };
+      return { faulted: members.all, error: { code, message: messageOf(error), outcome } };
     }
   }
 
@@ -155,14 +155,14 @@ const DONE = { kill: 'killed', pause: 'paused', revive: 'brought back' } as cons
 /** Tracks the members that the console has killed or paused. */
 class FaultedMembers {
   readonly #cluster: Supervised;
-  #faulted: readonly (Hurt[number] & { readonly pid: number })[] = [];
+  #faulted: readonly (FaultedList[number] & { readonly pid: number })[] = [];
 
   constructor(cluster: Supervised) {
     this.#cluster = cluster;
   }
 
   /** The members that are still killed or paused. Those that were restarted or removed by other means are dropped. */
-  get all(): Hurt {
+  get all(): FaultedList {
     this.#faulted = this.#faulted.filter(({ role, id, what, pid }) => {
       try {
         const now = this.#cluster.pid(role, id);
@@ -181,7 +181,7 @@ class FaultedMembers {
   async obey({ what, role, id }: Order): Promise<boolean> {
     const cluster = this.#cluster;
     const pid = cluster.pid(role, id);
-    const isIt = (each: Hurt[number]): boolean => each.role === role && each.id === id;
+    const isIt = (each: FaultedList[number]): boolean => each.role === role && each.id === id;
     const was = this.all.find(isIt)?.what;
     if (was === (what === 'revive' ? undefined : what)) return false;
     const others = this.#faulted.filter((each) => !isIt(each));

@@ -20,7 +20,7 @@ interface Known {
  * For each role, the roles whose settings list all of its members. Other roles know only the members that have
  * connected to them.
  */
-const TELLERS: Readonly<Record<RoleName, readonly RoleName[]>> = {
+const CONFIGURED_WITH: Readonly<Record<RoleName, readonly RoleName[]>> = {
   acceptor: ['acceptor', 'proposer', 'learner'],
   proposer: ['proposer'],
   learner: ['proposer', 'learner'],
@@ -102,7 +102,7 @@ function matched(
   role: RoleName,
   members: readonly Member[],
   known: ReadonlyMap<number, Known>,
-  { source, isTold }: { readonly source: string; readonly isTold: boolean },
+  { source, isSearchComplete: isTold }: { readonly source: string; readonly isSearchComplete: boolean },
   stray: Pick<Member, 'standby'> = {},
 ): Member[] {
   const left = new Map(known);
@@ -143,16 +143,16 @@ function matched(
 function knownOf(role: RoleName, members: readonly Member[]): Map<number, Known> | undefined {
   const known = new Map<number, Known>();
   let isKnown = false;
-  for (const { place, id: teller, said, standby } of members) {
-    if (typeof said === 'string' || standby !== undefined || !TELLERS[role].includes(said.role)) continue;
+  for (const { place, id: reporter, said, standby } of members) {
+    if (typeof said === 'string' || standby !== undefined || !CONFIGURED_WITH[role].includes(said.role)) continue;
     const links = said.status.links.filter((link) => link.role === ON_WIRE[role]);
     if (links.length === 0 && said.role !== role) continue;
     isKnown = true;
-    if (said.role === role) known.set(teller, { address: place.address, heardBy: undefined });
+    if (said.role === role) known.set(reporter, { address: place.address, heardBy: undefined });
     for (const link of links) {
       const { id, address } = link;
       // Ignore what acceptors report here, because they are slow to notice that another acceptor is gone.
-      const heardBy = isHeard(said, link) && said.role !== 'acceptor' ? `${said.role} ${teller}` : undefined;
+      const heardBy = isHeard(said, link) && said.role !== 'acceptor' ? `${said.role} ${reporter}` : undefined;
       known.set(id, { address, heardBy: known.get(id)?.heardBy ?? heardBy });
     }
   }

@@ -43,16 +43,16 @@ export async function initialise(begun: InitRecord, options: InitOptions): Promi
     save,
   };
   const beganAt = performance.now();
-  let said: string | undefined;
+  let lastReported: string | undefined;
   for (let record = begun; record.isFinished !== true;) {
     if (signal?.aborted === true)
-      throw new SynodError('CANCELLED', `init was given up${said === undefined ? '' : `: ${said}`}`);
+      throw new SynodError('CANCELLED', `init was given up${lastReported === undefined ? '' : `: ${lastReported}`}`);
     const step = await stepInit(record, ports);
     ({ record } = step);
     if (step.waitsFor === undefined) continue;
     const waitedMs = performance.now() - beganAt;
-    if (waitedMs > QUIET_MS && step.waitsFor !== said) say?.(`Waiting: ${step.waitsFor}`);
-    if (waitedMs > QUIET_MS) said = step.waitsFor;
+    if (waitedMs > QUIET_MS && step.waitsFor !== lastReported) say?.(`Waiting: ${step.waitsFor}`);
+    if (waitedMs > QUIET_MS) lastReported = step.waitsFor;
     const ms = Math.min(Math.max(waitedMs / 10, DEFAULT_TIMING.backoffMsMin), DEFAULT_TIMING.backoffMsMax);
     await sleep(ms, undefined, { signal }).catch(() => undefined); // the next round sees the signal
   }
@@ -76,8 +76,8 @@ async function call(
   });
   try {
     const request = { header: clientHeader(cluster), roster: writeDisks(roster) };
-    const patience = { timeoutMs: 2 * DEFAULT_TIMING.callMs, ...(signal && { signal }) };
-    const answer = await connection.unary(AcceptorServiceService.initialise, request, patience);
+    const callOptions = { timeoutMs: 2 * DEFAULT_TIMING.callMs, ...(signal && { signal }) };
+    const answer = await connection.unary(AcceptorServiceService.initialise, request, callOptions);
     if (answer.acceptor !== id)
       throw new SynodError('UNAVAILABLE', `acceptor ${answer.acceptor} answers at ${address}`);
     return { ...answer, disk: hexOf(answer.disk, ID_BYTES, 'disk') };

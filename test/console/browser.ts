@@ -69,7 +69,7 @@ export function testConsole(
     rights: RIGHTS,
     page,
     token: TOKEN,
-    patienceMs: HANGS_MS / 2,
+    callTimeoutMs: HANGS_MS / 2,
     log: pino({ level: 'silent' }),
     ...options,
   });

@@ -1,4 +1,4 @@
-/** Stands in for the console of `npm start`. It serves `Processes` without any view: `/kill/acceptor/1` answers with who is hurt. */
+/** Stands in for the console of `npm start`. It serves `Processes` without any view: `/kill/acceptor/1` answers with the paused and killed members. */
 import { createServer } from 'node:http';
 import { supervisorOf } from '../../services/console/supervisor.ts';
 
@@ -8,7 +8,7 @@ const server = createServer(async ({ url }, response) => {
   if (what === 'crash') process.exit(1);
   try {
     await (what === 'revive' ? processes.revive(role, Number(id)) : processes.signal(role, Number(id), what));
-    response.end(JSON.stringify(await processes.hurt()));
+    response.end(JSON.stringify(await processes.listFaulted()));
   } catch (error) {
     response.end(JSON.stringify(error.code));
   }

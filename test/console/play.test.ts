@@ -249,7 +249,7 @@ test('a member that is killed through its parent is listed with an end, and heal
   const processes: Processes = {
     signal: (role, id) => cluster.kill(`${role}-${id}`),
     revive: (role, id) => cluster.restart(`${role}-${id}`),
-    hurt: () =>
+    listFaulted: () =>
       Promise.resolve(cluster.running.includes('acceptor-2') ? [] : [{ role: 'acceptor', id: 2, what: 'kill' }]),
   };
   const { page } = await openTab(browser, `${(await serve({ processes })).url}#/play`);

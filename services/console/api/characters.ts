@@ -49,7 +49,7 @@ export function splitAtBytes(key: string): string[] {
 }
 
 /** The reverse of `escapeKey`. Undefined if the key has an escaped byte. */
-export function plainTextOf(key: string): string | undefined {
+export function unescapeKey(key: string): string | undefined {
   const [text, bytes] = splitAtBytes(key);
   return bytes === undefined ? text : undefined;
 }

@@ -2,8 +2,8 @@
  * Request and response types of the Members view. Acceptors are identified by id, sizes are in bytes, and times in
  * milliseconds.
  */
-import type { Some, Trouble, Verdict } from './overview.ts';
-import type { Act, Feed, Health, Nothing, Query, Role, Text, Told } from './protocol.ts';
+import type { ListHead, Trouble, Verdict } from './overview.ts';
+import type { Act, Feed, Health, Nothing, Query, Role, Text, Assessment } from './protocol.ts';
 
 export interface Seat {
   readonly id: number;
@@ -20,7 +20,7 @@ export interface Phase {
   readonly phase: 'phase1' | 'phase2' | 'fast';
   /** The quorum rule in words, such as `any 2 of 3`. */
   readonly rule: Text;
-  readonly verdict: Told;
+  readonly verdict: Assessment;
   /**
    * A sample of the minimal quorums, each with the ids of its unavailable acceptors (`lacks`). `more` counts the
    * quorums that are left out.
@@ -35,13 +35,13 @@ export interface Quorums {
   /** The number of columns of a grid quorum system, whose acceptors fill it row by row. Undefined for other systems. */
   readonly columns: number | undefined;
   readonly phases: readonly Phase[];
-  readonly verdict: Told;
+  readonly verdict: Assessment;
 }
 
 /** What happens for each combination of `count` further acceptors that could fail. */
 export interface Losses {
   readonly count: number;
-  readonly verdict: Told;
+  readonly verdict: Assessment;
   /**
    * A sample of the combinations; `more` counts those that are left out. Health `good`: the cluster keeps working.
    * `warn`: current leaders keep working, but no new one can be elected. `bad`: no value can be chosen.
@@ -55,7 +55,7 @@ export interface Certificate {
   readonly of: string;
   readonly issuer: string;
   readonly untilMs: number;
-  readonly verdict: Told;
+  readonly verdict: Assessment;
 }
 
 export interface QueueRow {
@@ -77,7 +77,7 @@ export interface MemberRow {
   /** The member's DNS name and port. Unlike `address`, it stays the same when the member's pod restarts. */
   readonly lasting?: string | undefined;
   /** The same state that the overview shows. Standbys, which the overview omits, get their own. */
-  readonly state: Told;
+  readonly state: Assessment;
   /** The member's own messages, in English: why it is not ready, and which logs it has stopped. */
   readonly notes: readonly string[];
   /** Descriptions of the faults injected into this member, in English. */
@@ -135,10 +135,10 @@ export interface ChangeProgress {
    * `unknown`: all reachable acceptors have finished the change, but too few are reachable to be sure that it is done.
    */
   readonly stage: 'agreed' | 'closed' | 'done' | 'unknown';
-  readonly verdict: Told;
+  readonly verdict: Assessment;
   readonly members: readonly {
     readonly id: number;
-    readonly verdict: Told;
+    readonly verdict: Assessment;
     readonly copied: number;
     readonly logs: number;
     readonly trouble: string;
@@ -148,9 +148,9 @@ export interface ChangeProgress {
 export interface Members {
   /** `verdict` and `problems` are the same as in the overview. */
   readonly verdict: Verdict;
-  readonly problems: Some<Trouble>;
+  readonly problems: ListHead<Trouble>;
   /** Further notes for the operator, such as a change in progress or expiring certificates. */
-  readonly remarks: readonly Told[];
+  readonly remarks: readonly Assessment[];
   /** Undefined if the reachable members do not report a quorum system. */
   readonly quorums: Quorums | undefined;
   readonly losses: readonly Losses[];
@@ -164,7 +164,7 @@ export interface Members {
   /**
    * The leader of each log: all stores first, then the first few other logs by name, and Synod's internal logs last.
    */
-  readonly leaders: Some<{
+  readonly leaders: ListHead<{
     readonly log: string;
     readonly store: string | undefined;
     readonly leader: number;
@@ -180,7 +180,7 @@ export interface Members {
 export const VERBS = ['replace', 'add', 'remove', 'quorum'] as const;
 export type Verb = (typeof VERBS)[number];
 
-export interface ChangeWish {
+export interface ChangeRequest {
   readonly verb: Verb;
   /** The acceptor's id. Required unless the verb is `quorum`. */
   readonly id?: number | undefined;
@@ -198,13 +198,13 @@ export interface Side {
    * How many losses the configuration survives: `survives` with all acceptors up, `survivesNow` with only those that
    * can vote now.
    */
-  readonly survives: Told;
-  readonly survivesNow: Told;
+  readonly survives: Assessment;
+  readonly survivesNow: Assessment;
 }
 
 export interface Preview {
   readonly changes: readonly Text[];
-  readonly risks: readonly Told[];
+  readonly risks: readonly Assessment[];
   /** The synodctl command that makes the same change. */
   readonly command: string;
 }
@@ -225,7 +225,7 @@ export interface ChangePreview extends Preview {
   readonly previewed: Previewed;
 }
 
-export interface MoveWish {
+export interface MoveRequest {
   readonly log: string;
   readonly to: number;
 }
@@ -247,15 +247,15 @@ export interface MembersApi {
    * A preview changes nothing, but still needs the `operate` right: it uses the operator's credentials, and makes an
    * acceptor connect to the given address with that acceptor's credentials.
    */
-  readonly 'members.preview': Act<ChangeWish, ChangePreview>;
+  readonly 'members.preview': Act<ChangeRequest, ChangePreview>;
   /**
    * Responds once the change is agreed. Fails with ABORTED, outcome none, if the change now differs from its preview.
    */
   readonly 'members.change': Act<
-    { readonly wish: ChangeWish; readonly previewed: Previewed },
+    { readonly wish: ChangeRequest; readonly previewed: Previewed },
     { readonly number: number }
   >;
-  readonly 'members.previewMove': Query<MoveWish, MovePreview>;
+  readonly 'members.previewMove': Query<MoveRequest, MovePreview>;
   /** Fails with ABORTED, outcome none, if the leader or the configuration has changed since the preview. */
-  readonly 'members.move': Act<MoveWish & Pick<MovePreview, 'previewed'>, { readonly leader: number }>;
+  readonly 'members.move': Act<MoveRequest & Pick<MovePreview, 'previewed'>, { readonly leader: number }>;
 }

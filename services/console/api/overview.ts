@@ -116,7 +116,7 @@ export interface Backup {
   readonly ageMs: number;
   readonly bytes: number;
   /** The time ranges in which any point can be restored, newest first. */
-  readonly spans: Some<{ readonly fromMs: number; readonly toMs: number }>;
+  readonly spans: ListHead<{ readonly fromMs: number; readonly toMs: number }>;
 }
 
 /** One row of the table of stores. The nullable figures are null until a reachable learner has loaded the store. */
@@ -135,7 +135,7 @@ export interface StoreLine {
 }
 
 /** The first items of a list, and the length of the whole list. */
-export interface Some<T> {
+export interface ListHead<T> {
   readonly shown: readonly T[];
   readonly total: number;
 }
@@ -144,15 +144,15 @@ export interface Overview {
   readonly atMs: number;
   readonly verdict: Verdict;
   /** Sorted by severity, worst first. */
-  readonly troubles: Some<Trouble>;
+  readonly troubles: ListHead<Trouble>;
   /** Sorted by role (proposers, acceptors, learners), then by id. */
   readonly members: readonly MemberState[];
   readonly quorum: Quorum;
   readonly hearings: readonly Hearing[];
-  readonly logs: Some<LogLine>;
-  readonly waits: Some<Wait>;
+  readonly logs: ListHead<LogLine>;
+  readonly waits: ListHead<Wait>;
   /** Stores with a problem come first. Undefined for a recording. */
-  readonly stores?: Some<StoreLine>;
+  readonly stores?: ListHead<StoreLine>;
   /** Whether any learner responds; only learners know about stores and the backup. Undefined for a recording. */
   readonly hasLearner?: boolean;
   /** Undefined if no reachable learner knows of a backup. */

@@ -3,7 +3,7 @@
  * guided tours.
  */
 import type { Overview, Who } from './overview.ts';
-import type { Act, Feed, Nothing, Query, Text, Told } from './protocol.ts';
+import type { Act, Feed, Nothing, Query, Text, Assessment } from './protocol.ts';
 
 /**
  * Faults injected by the console expire after this many minutes. A tour that waits this long for the user also ends.
@@ -15,22 +15,22 @@ export const PROBE_LOG = 'console-probe';
 /** The number of slots of the probe's log that learners retain. */
 export const PROBE_SLOTS = 1_000;
 /** The number of probe samples (`Beat`) that are kept. */
-export const BEATS_MAX = 60;
+export const SAMPLES_MAX = 60;
 
-export const MEMBER_HURTS = ['isolate', 'delay', 'pause', 'kill'] as const;
-export type MemberHurt = (typeof MEMBER_HURTS)[number];
+export const MEMBER_FAULTS = ['isolate', 'delay', 'pause', 'kill'] as const;
+export type MemberFaultKind = (typeof MEMBER_FAULTS)[number];
 /** `cut` drops messages in both directions, `one-way` only those from `member` to `to`. */
-export const LINK_HURTS = ['cut', 'one-way'] as const;
+export const LINK_FAULTS = ['cut', 'one-way'] as const;
 
-export type Hurt =
-  | { readonly kind: MemberHurt; readonly member: Who }
-  | { readonly kind: (typeof LINK_HURTS)[number]; readonly member: Who; readonly to: Who };
+export type FaultSpec =
+  | { readonly kind: MemberFaultKind; readonly member: Who }
+  | { readonly kind: (typeof LINK_FAULTS)[number]; readonly member: Who; readonly to: Who };
 
 export interface FaultLine {
   /** The id to pass to `play.heal`. */
   readonly id: string;
   /** Null if the fault was not injected from the playground, but with synodctl or by a tour. */
-  readonly hurt: Hurt | null;
+  readonly hurt: FaultSpec | null;
   readonly text: Text;
   /** An English description of the fault. Set only if `hurt` is null. */
   readonly quote?: string;
@@ -44,7 +44,7 @@ export interface FaultLine {
  * One sample of the probe, taken about once a second. The probe proposes one value at a time, so a stuck value appears
  * in many samples.
  */
-export interface Beat {
+export interface ProbeSample {
   readonly atMs: number;
   /** The sequence number of the proposed value, starting at 1. */
   readonly value: number;
@@ -78,13 +78,13 @@ export interface Playground {
   readonly acceptors: readonly { readonly id: number; readonly isAway: boolean }[];
   readonly isProbing: boolean;
   /** The probe's latest samples, oldest first. */
-  readonly beats: readonly Beat[];
+  readonly beats: readonly ProbeSample[];
   readonly step: TaskStep;
   readonly hint: Text;
   /** An explanation of the probe's latest sample. */
-  readonly outcome: Told;
+  readonly outcome: Assessment;
   /** The history of the user's actions and their effects, newest first. */
-  readonly story: readonly (Told & { readonly number: number; readonly atMs: number })[];
+  readonly story: readonly (Assessment & { readonly number: number; readonly atMs: number })[];
 }
 
 export const TOURS = ['partition', 'basic', 'multi', 'learner', 'fast'] as const;
@@ -131,9 +131,9 @@ export interface Tour {
   /** The text of the next scene, while the tour waits for `tour.next`. */
   readonly next: Text | null;
   /** Why the tour was restarted, if it was. */
-  readonly note: Told | null;
+  readonly note: Assessment | null;
   /** How the tour ended, and whether its faults are healed. */
-  readonly end: Told | null;
+  readonly end: Assessment | null;
 }
 
 export interface PlayApi {
@@ -145,7 +145,7 @@ export interface PlayApi {
   readonly 'play.start': Act<Nothing, Nothing>;
   /** Stops the probe, and heals the faults that the console injected. */
   readonly 'play.stop': Act<Nothing, Nothing>;
-  readonly 'play.hurt': Act<Hurt, Nothing>;
+  readonly 'play.hurt': Act<FaultSpec, Nothing>;
   /**
    * Without an id, heals all faults, whoever injected them. Fails with outcome unknown if a member does not respond.
    */

@@ -1,4 +1,4 @@
-import type { Act, Feed, Health, Nothing, Role, Text, Told } from './protocol.ts';
+import type { Act, Feed, Health, Nothing, Role, Text, Assessment } from './protocol.ts';
 
 /** How a proposal ended. `unknown`: the client got an error that leaves open whether the value is chosen. */
 export const OUTCOMES = ['chosen', 'waiting', 'refused', 'unknown'] as const;
@@ -101,7 +101,7 @@ export interface Proposal {
   /** The member's reason for refusing the proposal. */
   readonly quote?: string | undefined;
   /** The same as `Listing.troubles`. Set only on the page of a single proposal. */
-  readonly troubles?: readonly Told[];
+  readonly troubles?: readonly Assessment[];
   /** Notes on what the diagram leaves out, such as missing steps or an earlier phase 1. */
   readonly caveats: readonly Text[];
   readonly lanes: readonly Lane[];
@@ -126,7 +126,7 @@ export interface Listing {
   /** The number of store commands that are hidden because they changed no key. */
   readonly folded: number;
   /** Errors that kept the console from looking up the changed keys. */
-  readonly troubles: readonly Told[];
+  readonly troubles: readonly Assessment[];
   /** The number of matching rows beyond this page. */
   readonly more: number;
   /**

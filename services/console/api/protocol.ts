@@ -59,7 +59,7 @@ export interface FeedLine<Output> {
 export type Health = 'good' | 'warn' | 'bad' | 'unknown';
 
 /** A health level with its description. */
-export interface Told {
+export interface Assessment {
   readonly health: Health;
   readonly text: Text;
   readonly quote?: string | undefined;

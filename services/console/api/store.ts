@@ -151,7 +151,7 @@ export interface Leases {
 }
 
 /** The queue of a lock or an election. */
-export interface Line {
+export interface LockQueue {
   readonly name: string;
   /** `crowded`: too many keys start with the name for the store to sort them. */
   readonly kind: 'lock' | 'election' | 'crowded';
@@ -168,8 +168,8 @@ export interface Line {
   readonly waiting: number;
 }
 
-export interface Lines {
-  readonly rows: readonly Line[];
+export interface LockQueues {
+  readonly rows: readonly LockQueue[];
   /**
    * Queues are discovered through the keys attached to leases. This is how many of the `leases` leases were inspected.
    */
@@ -184,12 +184,12 @@ interface Paged extends InStore {
   readonly from: string;
 }
 
-export interface Finding extends Paged {
+export interface KeyQuery extends Paged {
   readonly folder: string;
   readonly find: string;
 }
 
-export interface KeyWish extends InStore {
+export interface KeyRequest extends InStore {
   readonly key: string;
   /** An earlier revision to show, or 0 for none. */
   readonly at: number;
@@ -206,7 +206,7 @@ export interface KeyWish extends InStore {
  * A conditional write. It fails with ABORTED and changes nothing unless the key was last written at revision `seen`. If
  * `seen` is 0, the key must not exist.
  */
-export interface Guarded extends InStore {
+export interface ConditionalWrite extends InStore {
   readonly key: string;
   readonly seen: number;
 }
@@ -220,16 +220,16 @@ export interface StoreApi {
   /** Checks the store credentials sent with the request, and fails if the store rejects them. */
   readonly 'store.login': Query<InStore, Nothing>;
   /** Lists the keys and subfolders of `folder` whose names start with `find`. */
-  readonly 'store.keys': Feed<Finding, KeyPage>;
+  readonly 'store.keys': Feed<KeyQuery, KeyPage>;
   /** Lists the keys anywhere below `folder` whose names contain `find`. */
-  readonly 'store.search': Feed<Finding, Search>;
-  readonly 'store.key': Feed<KeyWish, KeyFacts>;
+  readonly 'store.search': Feed<KeyQuery, Search>;
+  readonly 'store.key': Feed<KeyRequest, KeyFacts>;
   readonly 'store.changes': Feed<InStore & { readonly prefix: string }, Changes>;
   /** Lists leases. With `lease`, lists only that one, and no rows once it has ended. */
   readonly 'store.leases': Feed<Paged & { readonly lease?: string | undefined }, Leases>;
-  readonly 'store.lines': Feed<Paged, Lines>;
-  readonly 'store.put': Act<Guarded & Draft, Written>;
-  readonly 'store.restore': Act<Guarded & { readonly at: number }, Written>;
-  readonly 'store.delete': Act<Guarded, Written>;
+  readonly 'store.lines': Feed<Paged, LockQueues>;
+  readonly 'store.put': Act<ConditionalWrite & Draft, Written>;
+  readonly 'store.restore': Act<ConditionalWrite & { readonly at: number }, Written>;
+  readonly 'store.delete': Act<ConditionalWrite, Written>;
   readonly 'store.revoke': Act<InStore & { readonly lease: string }, Written>;
 }

@@ -16,10 +16,10 @@ export function t<English extends keyof typeof CHINESE>(
   english: English,
   ...values: Values<typeof CHINESE, English>
 ): string {
-  return said(translate(english, ...values));
+  return inUserLanguage(translate(english, ...values));
 }
 
 /** Picks the user's language from a text that the server sent in both. */
-export function said(text: Text): string {
+export function inUserLanguage(text: Text): string {
   return text[preferred('language')];
 }

@@ -5,8 +5,8 @@ import type { Failure } from '../api/protocol.ts';
 import { t } from './language.ts';
 import { Failed } from './parts/card.tsx';
 import { Notices } from './parts/notice.tsx';
-import { failureOf, signIn } from './requests.ts';
-import { heldToken, holdToken } from './token.ts';
+import { toFailure, signIn } from './requests.ts';
+import { currentToken, setToken } from './token.ts';
 
 function TokenForm(): VNode {
   const field = useRef<HTMLInputElement>(null);
@@ -16,7 +16,7 @@ function TokenForm(): VNode {
     event.preventDefault();
     // Accept the whole sign-in URL as well as a bare token.
     const token = (field.current?.value ?? '').trim().replace(/^http.*#token=/, '');
-    signIn(token).catch((error: unknown) => setFailure(failureOf(error)));
+    signIn(token).catch((error: unknown) => setFailure(toFailure(error)));
   };
   return (
     <form class="stack" onSubmit={submit}>
@@ -66,9 +66,9 @@ export function LoginPage({ why }: { readonly why: string }): VNode {
 
 /** The sign-out button. It is hidden for users who signed in with a certificate, since they cannot sign out. */
 export function LogoutButton(): VNode | null {
-  if (heldToken() === undefined) return null;
+  if (currentToken() === undefined) return null;
   return (
-    <button type="button" class="quiet" onClick={() => holdToken(undefined)}>
+    <button type="button" class="quiet" onClick={() => setToken(undefined)}>
       {t('Sign out')}
     </button>
   );

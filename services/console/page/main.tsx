@@ -4,7 +4,7 @@ import type { VNode } from 'preact';
 import { useEffect, useErrorBoundary, useLayoutEffect, useRef, useState } from 'preact/hooks';
 import type { Session } from '../api/session.ts';
 import { linkTo, useAddress } from './address.ts';
-import { isChinese, said, t } from './language.ts';
+import { isChinese, inUserLanguage, t } from './language.ts';
 import { LogoutButton, LoginPage } from './login.tsx';
 import { MembersView } from './members/view.tsx';
 import { OverviewView } from './overview/view.tsx';
@@ -13,10 +13,10 @@ import { Notices, notify } from './parts/notice.tsx';
 import { PlayView } from './play/view.tsx';
 import { prefer, preferred } from './preferences.ts';
 import { ProposalsView } from './proposals/view.tsx';
-import { failureOf, isFinal, signIn, useQuery } from './requests.ts';
+import { toFailure, isFinal, signIn, useQuery } from './requests.ts';
 import { SessionContext } from './session.ts';
 import { StoreView } from './store/view.tsx';
-import { heldStoreUser, heldToken, onToken, takeFromAddress } from './token.ts';
+import { currentStoreUser, currentToken, onLoginChange, takeFromAddress } from './token.ts';
 import { OTHER_LANGUAGE_NAME } from './zh.ts';
 
 /** How many times to try signing in with the token from a link, and the delay between tries. */
@@ -108,8 +108,8 @@ function Frame({ session }: { readonly session: Session }): VNode {
             </a>
           ))}
         </nav>
-        <span class="source" title={said(session.name)}>
-          {said(session.name)}
+        <span class="source" title={inUserLanguage(session.name)}>
+          {inUserLanguage(session.name)}
           {session.rights.length === 0 && ` · ${t('read-only')}`}
         </span>
         <Preferences onChange={() => setChanges((changes) => changes + 1)} />
@@ -139,9 +139,9 @@ function Entrance(): VNode {
 
 /** Remounts the whole page whenever the login changes, so that no data stays on screen after signing out. */
 function App(): VNode {
-  const readLogin = (): string => JSON.stringify([heldToken(), heldStoreUser()]);
+  const readLogin = (): string => JSON.stringify([currentToken(), currentStoreUser()]);
   const [login, setLogin] = useState(readLogin());
-  useLayoutEffect(() => onToken(() => setLogin(readLogin())), []);
+  useLayoutEffect(() => onLoginChange(() => setLogin(readLogin())), []);
   return <Entrance key={login} />;
 }
 
@@ -153,7 +153,7 @@ async function signInByAddress(): Promise<void> {
   const given = takeFromAddress();
   if (given === undefined) return;
   for (let tries = 1; ; tries++) {
-    const failure = await signIn(given).then(() => undefined, failureOf);
+    const failure = await signIn(given).then(() => undefined, toFailure);
     if (failure === undefined) return;
     if (isFinal(failure) || tries === SIGN_IN_TRIES) {
       notify(t('The link did not sign you in'), failure, false);

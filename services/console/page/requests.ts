@@ -5,11 +5,11 @@ import { STORE_USER_HEADER } from '../api/protocol.ts';
 import type { Failure, FeedLine, StoreUser } from '../api/protocol.ts';
 import { FEEDS_MAX, withConnection } from './connections.ts';
 import { t } from './language.ts';
-import { heldStoreUser, heldToken, holdStoreUser, holdToken } from './token.ts';
+import { currentStoreUser, currentToken, setStoreUser, setToken } from './token.ts';
 
 /** The initial and the maximum delay before a failed request is retried. */
-const AGAIN_MS = 1_000;
-const AGAIN_MS_MAX = 5_000;
+const RETRY_MS = 1_000;
+const RETRY_MS_MAX = 5_000;
 /** Error codes that a retry cannot fix. */
 const FINAL = ['INVALID_ARGUMENT', 'PERMISSION_DENIED', 'UNAUTHENTICATED'];
 /** Error codes after which a query is retried. */
@@ -29,7 +29,7 @@ export class RequestError extends Error {
  * Converts a thrown error to a Failure. Anything other than an error response means that the server could not be
  * reached.
  */
-export function failureOf(error: unknown): Failure {
+export function toFailure(error: unknown): Failure {
   if (error instanceof RequestError) return error.failure;
   const message = t('The console’s server does not answer.');
   return { code: 'UNAVAILABLE', message, outcome: 'unknown', isOwn: true };
@@ -43,7 +43,7 @@ async function post(
   name: string,
   input: unknown,
   signal: AbortSignal | null,
-  { token = heldToken(), storeUser = heldStoreUser() } = {},
+  { token = currentToken(), storeUser = currentStoreUser() } = {},
 ): Promise<Response> {
   const headers = {
     'content-type': 'application/json',
@@ -54,7 +54,7 @@ async function post(
   };
   const response = await fetch(`api/${name}`, { method: 'POST', headers, body: JSON.stringify(input), signal });
   // The token is no longer valid, typically because the console has restarted with a new one. Sign out.
-  if (response.status === 401 && token !== undefined && token === heldToken()) holdToken(undefined);
+  if (response.status === 401 && token !== undefined && token === currentToken()) setToken(undefined);
   if (!response.ok) throw new RequestError(((await response.json()) as { error: Failure }).error);
   return response;
 }
@@ -71,7 +71,7 @@ export async function request<Name extends NameOf<'query' | 'act'>>(
 /** Checks a token with the server, and stores it if it is valid. If it rejects, pass the error to `failureOf`. */
 export async function signIn(token: string): Promise<void> {
   await post('session', {}, AbortSignal.timeout(SILENT_MS_MAX), { token }).catch((error: unknown) => {
-    const failure = failureOf(error);
+    const failure = toFailure(error);
     if (failure.code !== 'UNAUTHENTICATED') throw error;
     throw new RequestError({
       ...failure,
@@ -79,7 +79,7 @@ export async function signIn(token: string): Promise<void> {
       isOwn: true,
     });
   });
-  holdToken(token);
+  setToken(token);
 }
 
 /**
@@ -87,7 +87,7 @@ export async function signIn(token: string): Promise<void> {
  */
 export async function logInToStore(store: string, storeUser: StoreUser): Promise<void> {
   await post('store.login', { store }, null, { storeUser });
-  holdStoreUser(storeUser);
+  setStoreUser(storeUser);
 }
 
 /** Opens a feed and passes its values to `take`. Resolves when the server ends the feed. */
@@ -156,9 +156,9 @@ export function useQuery<Name extends NameOf<'query'>>(
         (value) => stop.signal.aborted || setLoaded({ key, value }),
         (error: unknown) => {
           if (stop.signal.aborted) return;
-          const failure = failureOf(error);
+          const failure = toFailure(error);
           setLoaded({ key, failure });
-          if (TEMPORARY.includes(failure.code)) setTimeout(ask, AGAIN_MS_MAX);
+          if (TEMPORARY.includes(failure.code)) setTimeout(ask, RETRY_MS_MAX);
         },
       );
     };
@@ -180,10 +180,10 @@ export function useEach<Name extends NameOf<'feed'>>(
   const key = JSON.stringify([name, input]);
   const [broken, setBroken] = useState<{ key: string; failure: Failure }>();
   const [attempt, setAttempt] = useState(0);
-  const isSeen = useIsSeen();
+  const isSeen = useIsVisible();
   const latest = useRef({ key, take });
   latest.current = { key, take };
-  const againMs = useRef(AGAIN_MS);
+  const againMs = useRef(RETRY_MS);
   useEffect(() => {
     if (input === null || !isSeen) return undefined;
     const stop = new AbortController();
@@ -192,16 +192,16 @@ export function useEach<Name extends NameOf<'feed'>>(
     follow(name, input, stop.signal, (value) => {
       if (stop.signal.aborted || latest.current.key !== key) return;
       setBroken(undefined);
-      againMs.current = AGAIN_MS;
+      againMs.current = RETRY_MS;
       latest.current.take(value as OutputOf<Name>, isFirst);
       isFirst = false;
     }).catch((error: unknown) => {
       if (stop.signal.aborted) return;
-      const failure = failureOf(error);
+      const failure = toFailure(error);
       setBroken({ key, failure });
       if (isFinal(failure)) return;
       timer = setTimeout(() => setAttempt(attempt + 1), againMs.current);
-      againMs.current = Math.min(2 * againMs.current, AGAIN_MS_MAX);
+      againMs.current = Math.min(2 * againMs.current, RETRY_MS_MAX);
     });
     return () => {
       stop.abort();
@@ -220,14 +220,14 @@ export function useFeed<Name extends NameOf<'feed'>>(name: Name, input: InputOf<
 }
 
 /** Returns the last defined value, so that it stays on screen while the response to a new input is pending. */
-export function useKept<T>(value: T | undefined): T | undefined {
+export function useLastDefined<T>(value: T | undefined): T | undefined {
   const kept = useRef(value);
   kept.current = value ?? kept.current;
   return kept.current;
 }
 
 /** Whether the tab is visible. A hidden tab closes its feeds, because connections are scarce (see connections.ts). */
-function useIsSeen(): boolean {
+function useIsVisible(): boolean {
   const [isSeen, setIsSeen] = useState(!document.hidden);
   useEffect(() => {
     const changed = (): void => setIsSeen(!document.hidden);

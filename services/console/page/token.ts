@@ -13,15 +13,15 @@ const listeners = new Set<() => void>();
 
 // Signing out in one tab signs out all tabs.
 addEventListener('storage', ({ key, newValue }) => {
-  if ((key === NAME || key === null) && newValue === null) holdToken(undefined);
+  if ((key === NAME || key === null) && newValue === null) setToken(undefined);
 });
 
-export function heldToken(): string | undefined {
+export function currentToken(): string | undefined {
   return token;
 }
 
 /** Stores a new token and logs out of the stores. Passing undefined signs out. */
-export function holdToken(next: string | undefined): void {
+export function setToken(next: string | undefined): void {
   const before = token;
   token = next;
   storeUser = undefined;
@@ -35,18 +35,18 @@ export function holdToken(next: string | undefined): void {
   for (const listener of listeners) listener();
 }
 
-export function heldStoreUser(): StoreUser | undefined {
+export function currentStoreUser(): StoreUser | undefined {
   return storeUser;
 }
 
 /** Sets the store credentials. Passing undefined logs out of the stores. */
-export function holdStoreUser(next: StoreUser | undefined): void {
+export function setStoreUser(next: StoreUser | undefined): void {
   storeUser = next;
   for (const listener of listeners) listener();
 }
 
 /** Calls the listener whenever the token or the store user changes. Returns a function that unsubscribes. */
-export function onToken(listener: () => void): () => void {
+export function onLoginChange(listener: () => void): () => void {
   listeners.add(listener);
   return () => listeners.delete(listener);
 }

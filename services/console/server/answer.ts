@@ -12,7 +12,7 @@ import { marksIn } from '../../../shared/base/json-marks.ts';
 import { sizeText } from '../../../shared/process/config/units.ts';
 import type { Log } from '../../../shared/base/log.ts';
 import { BoundedMap } from '../../../shared/base/bounded-map.ts';
-import { errorOf, sendError } from './failure.ts';
+import { toSynodError, sendError } from './failure.ts';
 import { Refusal } from './guard.ts';
 import { parseStoreUser } from './login.ts';
 import type { User } from './login.ts';
@@ -29,7 +29,7 @@ export interface Limits {
   /** The maximum size of a request body. Actions get more, because they may carry a store value encoded as text. */
   readonly bytes: Readonly<Record<Kind, number>>;
   /** The interval between keepalive lines on a feed. */
-  readonly beatMs: number;
+  readonly keepaliveMs: number;
   /** A client is disconnected if it takes longer than this to read one response, or one value of a feed. */
   readonly readMs: number;
 }
@@ -37,7 +37,7 @@ export interface Limits {
 export const LIMITS: Limits = {
   running: { query: 64, feed: 128, act: 8 },
   bytes: { query: 256 * 1024, feed: 256 * 1024, act: 512 * 1024 },
-  beatMs: 4_000,
+  keepaliveMs: 4_000,
   readMs: 30_000,
 };
 
@@ -47,7 +47,7 @@ export const LIMITS: Limits = {
  */
 const REMEMBERED_MAX = 256;
 
-export interface Asked {
+export interface RouteRequest {
   readonly name: string;
   readonly route: AnyRoute;
   readonly user: User;
@@ -71,7 +71,7 @@ export class Answers {
    * Serves one request. Throws a SynodError if it is refused before its body is read; later errors are sent to the
    * client instead.
    */
-  async answer(asked: Asked): Promise<void> {
+  async answer(asked: RouteRequest): Promise<void> {
     const { kind } = asked.route;
     requireRight(asked);
     requireLength(asked.request, this.#limits.bytes[kind]);
@@ -95,14 +95,14 @@ export class Answers {
    * Resolves only once the route has ended and the response is sent. Until then the request counts against the limit,
    * so clients that disconnect cannot pile up work.
    */
-  async #serve(asked: Asked): Promise<void> {
+  async #serve(asked: RouteRequest): Promise<void> {
     const { name, route, user, request, response } = asked;
     const gone = new AbortController();
     response.once('close', () => gone.abort());
     const call = { signal: gone.signal, who: user.name, storeUser: parseStoreUser(request) };
     try {
-      const input = await inputOf(request, route);
-      if (route.kind !== 'act' && (await hasLeft(request))) return;
+      const input = await readInput(request, route);
+      if (route.kind !== 'act' && (await hasDisconnected(request))) return;
       if (route.kind === 'feed') await this.#feed(route.run(input, call), response, call);
       else {
         const run = (): Promise<unknown> => route.run(input, call);
@@ -111,7 +111,7 @@ export class Answers {
         response.writeHead(200, { 'content-type': 'application/json' }).end(body);
       }
     } catch (thrown) {
-      const error = errorOf(thrown, route.kind === 'act' ? 'unknown' : 'none');
+      const error = toSynodError(thrown, route.kind === 'act' ? 'unknown' : 'none');
       if (error !== thrown && error.code === 'INTERNAL' && !gone.signal.aborted)
         this.#log.error(
           { request: name, stack: thrown instanceof Error ? thrown.stack : error.message },
@@ -126,7 +126,7 @@ export class Answers {
    * Runs an action at most once per idempotency key. A browser resends a request on its own if the connection breaks
    * before the response; the retry then gets the first attempt's result.
    */
-  #actOnce(asked: Asked, input: unknown, run: () => Promise<unknown>): Promise<unknown> {
+  #actOnce(asked: RouteRequest, input: unknown, run: () => Promise<unknown>): Promise<unknown> {
     const given = asked.request.headers['idempotency-key'];
     if (given === undefined || given === '') return this.#audited(asked, input, run);
     // Hash the route, user and input too, so that a different action with a reused key is not taken for a retry.
@@ -136,16 +136,16 @@ export class Answers {
     return outcome;
   }
 
-  async #audited({ name, user, request }: Asked, input: unknown, run: () => Promise<unknown>): Promise<unknown> {
+  async #audited({ name, user, request }: RouteRequest, input: unknown, run: () => Promise<unknown>): Promise<unknown> {
     const storeUser = parseStoreUser(request)?.name;
-    const fields = { audit: true, act: name, who: user.name, storeUser, input: forLog(input) };
+    const fields = { audit: true, act: name, who: user.name, storeUser, input: formatForAudit(input) };
     this.#log.info(fields, 'an act begins');
     try {
       const output = await run();
       this.#log.info(fields, 'an act is done');
       return output;
     } catch (thrown) {
-      const { code, outcome, message } = errorOf(thrown, 'unknown');
+      const { code, outcome, message } = toSynodError(thrown, 'unknown');
       this.#log.warn({ ...fields, code, outcome, error: message }, 'an act failed');
       throw thrown;
     }
@@ -156,7 +156,7 @@ export class Answers {
     response.writeHead(200, { 'content-type': 'application/x-ndjson', 'x-accel-buffering': 'no' }).flushHeaders();
     const beat = setInterval(() => {
       if (!response.writableNeedDrain && !response.destroyed) response.write('{}\n');
-    }, this.#limits.beatMs);
+    }, this.#limits.keepaliveMs);
     try {
       for await (const value of values) {
         if (!response.write(`${JSON.stringify({ value })}\n`)) await this.#waitFor('drain', response, call);
@@ -183,7 +183,7 @@ export class Answers {
   }
 }
 
-function requireRight({ route, user }: Asked): void {
+function requireRight({ route, user }: RouteRequest): void {
   if (route.kind !== 'act' || user.rights.includes(route.right)) return;
   const remedy = `this needs a console with --allow ${route.right}, and a user who is not a reader`;
   throw new SynodError('PERMISSION_DENIED', `you lack the right "${route.right}": ${remedy}`);
@@ -203,7 +203,7 @@ function requireLength({ headers }: IncomingMessage, max: number): void {
 /** The maximum number of strings, commas and brackets in a request body. No route needs nearly as many. */
 const MARKS_MAX = 1_000;
 
-function parsed(body: string): unknown {
+function parseBody(body: string): unknown {
   let marks = 0;
   for (const _ of marksIn(body))
     if (++marks > MARKS_MAX)
@@ -215,8 +215,8 @@ function parsed(body: string): unknown {
   }
 }
 
-async function inputOf(request: IncomingMessage, route: AnyRoute): Promise<unknown> {
-  const body = parsed(await text(request).catch(() => ''));
+async function readInput(request: IncomingMessage, route: AnyRoute): Promise<unknown> {
+  const body = parseBody(await text(request).catch(() => ''));
   const result = route.input.safeParse(body);
   if (result.success) return result.data;
   const faults = result.error.issues.slice(0, 3).map(({ path, message }) => `${path.join('.') || 'input'}: ${message}`);
@@ -228,7 +228,7 @@ async function inputOf(request: IncomingMessage, route: AnyRoute): Promise<unkno
  * request. Node accepts only one connection per turn, so serving clients that gave up in the kernel's accept queue
  * would lengthen the turns and keep that queue full.
  */
-async function hasLeft({ socket }: IncomingMessage): Promise<boolean> {
+async function hasDisconnected({ socket }: IncomingMessage): Promise<boolean> {
   await nextTurn();
   await nextTurn();
   return !socket.writable;
@@ -238,7 +238,7 @@ async function hasLeft({ socket }: IncomingMessage): Promise<boolean> {
  * Formats an action's input for the audit log. Values and secrets are hidden, because readers of the log may have no
  * right to read the store.
  */
-function forLog(input: unknown): string {
+function formatForAudit(input: unknown): string {
   const hidden = (name: string, value: unknown): unknown =>
     /value|text|password|secret/i.test(name) ? '(hidden)' : value;
   return shortened(JSON.stringify(input ?? null, hidden));

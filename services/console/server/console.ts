@@ -26,17 +26,17 @@ import type { Right } from '../api/protocol.ts';
 import type { Session, SessionApi } from '../api/session.ts';
 import { Answers, LIMITS } from './answer.ts';
 import type { Limits } from './answer.ts';
-import { errorOf, sendError } from './failure.ts';
+import { toSynodError, sendError } from './failure.ts';
 import { HEADERS, Refusal, requireHost, requireOwnPage } from './guard.ts';
-import { serverFor, usersOf } from './listener.ts';
+import { createListener, usersOf } from './listener.ts';
 import type { Https } from './listener.ts';
-import { loginOf } from './login.ts';
+import { createLogin } from './login.ts';
 import type { Login, User } from './login.ts';
 import { membersRoutes } from './members.ts';
-import { liveLook, overviewRoutes } from './overview.ts';
+import { createPoller, overviewRoutes } from './overview.ts';
 import { playRoutes } from './play.ts';
 import { proposalsRoutes } from './proposals.ts';
-import type { AnyRoute, Processes, Routes, Setting } from './route.ts';
+import type { AnyRoute, Processes, Routes, ConsoleContext } from './route.ts';
 import { storeRoutes } from './store.ts';
 import { isLoopback } from '../../../shared/rpc/loopback.ts';
 import { verbatim } from '../../../shared/ops/language.ts';
@@ -55,7 +55,7 @@ export interface ConsoleOptions {
   readonly isInsecure?: boolean;
   /** The sign-in token. By default a random one is generated, unless users sign in with certificates. */
   readonly token?: string | undefined;
-  readonly env: Setting['env'];
+  readonly env: ConsoleContext['env'];
   /** The rights of signed-in users. */
   readonly rights: readonly Right[];
   /** The directory of the bundled page. */
@@ -65,11 +65,11 @@ export interface ConsoleOptions {
   readonly processes?: Processes | undefined;
   readonly log: Log;
   /** Overrides the timeout of calls to members, so that tests do not depend on timing. */
-  readonly patienceMs?: number;
+  readonly callTimeoutMs?: number;
   /** Overrides request limits, for tests. */
   readonly limits?: Partial<Limits>;
   /** Replaces the routes of the views, for tests. */
-  readonly routes?: (setting: Setting) => Readonly<Record<string, AnyRoute>>;
+  readonly routes?: (context: ConsoleContext) => Readonly<Record<string, AnyRoute>>;
 }
 
 export interface RunningConsole {
@@ -92,11 +92,11 @@ const PROBES = ['/healthz', '/livez', '/readyz'];
  * The default timeout of calls to members for an action. It is long because an acceptor consults the others before it
  * responds to a configuration change.
  */
-const PATIENCE_MS = 3 * DEFAULT_TIMING.callMs;
+const CALL_TIMEOUT_MS = 3 * DEFAULT_TIMING.callMs;
 
 /** Throws a SynodError if a setting is wrong, the recording cannot be read, or the address is in use. The cluster need not run. */
 export async function startConsole(options: ConsoleOptions): Promise<RunningConsole> {
-  const { host = HOST, patienceMs = PATIENCE_MS, https, env, recording, processes, log } = options;
+  const { host = HOST, callTimeoutMs: patienceMs = CALL_TIMEOUT_MS, https, env, recording, processes, log } = options;
   if (https === undefined && !isLoopback(host) && options.isInsecure !== true)
     throw new SynodError(
       'FAILED_PRECONDITION',
@@ -107,12 +107,12 @@ export async function startConsole(options: ConsoleOptions): Promise<RunningCons
   // Many requests listen to this signal at once. `LIMITS` bounds their number, so turn off Node's leak warning.
   setMaxListeners(0, stop.signal);
   const undos: (() => Promise<unknown>)[] = [];
-  const { reach, source, name } = await sourceOf(options);
-  const onStop: Setting['onStop'] = (undo) => void undos.push(undo);
-  const setting: Setting = {
+  const { reach, source, name } = await openSource(options);
+  const onStop: ConsoleContext['onStop'] = (undo) => void undos.push(undo);
+  const context: ConsoleContext = {
     reach,
-    look: liveLook(reach),
-    patienceMs,
+    poll: createPoller(reach),
+    callTimeoutMs: patienceMs,
     env,
     recording: recording === undefined ? undefined : await readRecording(recording),
     processes,
@@ -121,12 +121,12 @@ export async function startConsole(options: ConsoleOptions): Promise<RunningCons
     onStop,
   };
   const session: Session = { version: VERSION, source, name, rights };
-  const routes = (options.routes ?? (source === 'cluster' ? allRoutes : recordingRoutes))(setting, session);
-  const login = loginOf({ rights, token: options.token, users: usersOf(https, env) });
+  const routes = (options.routes ?? (source === 'cluster' ? allRoutes : recordingRoutes))(context, session);
+  const login = createLogin({ rights, token: options.token, users: usersOf(https, env) });
   const answers = new Answers({ ...LIMITS, ...options.limits }, log);
   const site = new Site(options, { session, routes: new Map(Object.entries(routes)), login, answers });
   const otherwise: HttpHandler = ({ request, response }) => void site.serve(request, response);
-  const server = serverFor(https, { routes: {}, otherwise, log });
+  const server = createListener(https, { routes: {}, otherwise, log });
   await server.listen({ host, port: options.port }, '--listen');
   const { port } = server;
   const close = async (): Promise<void> => {
@@ -149,10 +149,10 @@ function hostInUrl({ host = HOST, hosts = [] }: ConsoleOptions): string {
   return bare.includes(':') ? `[${bare}]` : bare;
 }
 
-async function sourceOf({
+async function openSource({
   env,
   recording,
-}: ConsoleOptions): Promise<Pick<Setting, 'reach'> & Pick<Session, 'source' | 'name'>> {
+}: ConsoleOptions): Promise<Pick<ConsoleContext, 'reach'> & Pick<Session, 'source' | 'name'>> {
   if (recording !== undefined)
     return { source: 'recording', name: verbatim(recording), reach: () => Promise.reject(noCluster()) };
   const tls = findTlsFiles({}, env);
@@ -164,7 +164,7 @@ async function sourceOf({
     return { endpoints, timeoutMs: 2_000, tls };
   }, 1_000);
   const { endpoints } = await reach().catch((thrown: unknown) => {
-    const { code, message } = errorOf(thrown, 'none');
+    const { code, message } = toSynodError(thrown, 'none');
     throw new SynodError(code, message.replace(/^SYNOD_ENDPOINTS/, '--endpoints (SYNOD_ENDPOINTS)'));
   });
   const { portBase, source } = endpoints;
@@ -221,7 +221,7 @@ class Site {
       const name = path.slice('/api/'.length);
       await this.#parts.answers.answer({ name, route: this.#routeFor(name, user), user, request, response });
     } catch (thrown) {
-      const error = errorOf(thrown, 'none');
+      const error = toSynodError(thrown, 'none');
       const who = user?.name ?? `somebody at ${request.socket.remoteAddress ?? 'an unknown address'}`;
       if (error.code !== 'NOT_FOUND')
         this.#log.warn({ path: shortened(path, 100), who, error: error.message }, 'a request is refused');
@@ -274,19 +274,22 @@ function readPage(folder: string, name: string): Promise<Buffer> {
  * The routes that work on a recording. The others must not even be created, because the store routes would connect to a
  * local cluster by default.
  */
-export function recordingRoutes(setting: Setting, session: Session): Routes<SessionApi & OverviewApi & ProposalsApi> {
+export function recordingRoutes(
+  context: ConsoleContext,
+  session: Session,
+): Routes<SessionApi & OverviewApi & ProposalsApi> {
   return {
     session: { kind: 'query', input: z.strictObject({}), run: () => Promise.resolve(session) },
-    ...overviewRoutes(setting),
-    ...proposalsRoutes(setting),
+    ...overviewRoutes(context),
+    ...proposalsRoutes(context),
   };
 }
 
-export function allRoutes(setting: Setting, session: Session): Routes<Api> {
+export function allRoutes(context: ConsoleContext, session: Session): Routes<Api> {
   return {
-    ...recordingRoutes(setting, session),
-    ...storeRoutes(setting),
-    ...membersRoutes(setting),
-    ...playRoutes(setting),
+    ...recordingRoutes(context, session),
+    ...storeRoutes(context),
+    ...membersRoutes(context),
+    ...playRoutes(context),
   };
 }

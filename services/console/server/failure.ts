@@ -27,7 +27,7 @@ const STATUSES: Readonly<Record<Code, number>> = {
 };
 
 /** Converts a thrown value to a SynodError. `ifUnexpected` is the outcome to report for an unexpected error. */
-export function errorOf(thrown: unknown, ifUnexpected: Outcome): SynodError {
+export function toSynodError(thrown: unknown, ifUnexpected: Outcome): SynodError {
   if (thrown instanceof SynodError) return thrown;
   if (thrown instanceof UsageError) return new SynodError('INVALID_ARGUMENT', thrown.message);
   return new SynodError('INTERNAL', `the console has a bug: ${messageOf(thrown)}`, ifUnexpected, thrown);

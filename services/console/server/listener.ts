@@ -8,7 +8,7 @@ import type { HttpOptions } from '../../../shared/rpc/http.ts';
 import { Certificates } from '../../../shared/rpc/tls/certificates.ts';
 import { Identities } from '../../../shared/rpc/tls/identity.ts';
 import type { CertifiedUsers } from './login.ts';
-import type { Setting } from './route.ts';
+import type { ConsoleContext } from './route.ts';
 
 /** Paths of PEM files. They are reloaded while the console runs. */
 export interface Https {
@@ -21,11 +21,11 @@ export interface Https {
 }
 
 /** Creates a server without starting to listen. Throws a SynodError if the files in `https` are unusable. */
-export function serverFor(https: Https | undefined, site: HttpOptions): HttpServer {
+export function createListener(https: Https | undefined, site: HttpOptions): HttpServer {
   if (https === undefined) return new HttpServer(site);
   const { cert, key, users } = https;
   const { log } = site;
-  const certificates = withOwnNames(
+  const certificates = withRenamedSettings(
     () =>
       new Certificates({
         files: { cert, key, clientsCa: users?.ca },
@@ -38,12 +38,13 @@ export function serverFor(https: Https | undefined, site: HttpOptions): HttpServ
           authorities = certificates.clientsCa;
         },
         onTrouble: (error) => {
-          log.error({ error: ownNames(error) }, 'new certificates cannot be used, and the old ones stay in use');
+          log.error({ error: renameSettings(error) }, 'new certificates cannot be used, and the old ones stay in use');
         },
       }),
   );
   void certificates.faultAtStart().then((error) => {
-    if (error !== undefined) log.warn({ error: ownNames(error) }, 'browsers will probably refuse the certificate');
+    if (error !== undefined)
+      log.warn({ error: renameSettings(error) }, 'browsers will probably refuse the certificate');
   });
   let authorities: Buffer = certificates.clientsCa;
   const options = (): TlsOptions => ({
@@ -68,20 +69,20 @@ export function serverFor(https: Https | undefined, site: HttpOptions): HttpServ
  * Rewrites error messages of `Certificates`, which name a member's `tls.*` settings, to name the console's `https.*`
  * settings.
  */
-function ownNames(message: string): string {
+function renameSettings(message: string): string {
   return message.replaceAll('tls.clients.ca', 'https.users.ca').replaceAll(/\btls\.(cert|key)(?=[) ])/g, 'https.$1');
 }
 
-function withOwnNames<T>(run: () => T): T {
+function withRenamedSettings<T>(run: () => T): T {
   try {
     return run();
   } catch (error) {
-    throw error instanceof SynodError ? new SynodError(error.code, ownNames(error.message)) : error;
+    throw error instanceof SynodError ? new SynodError(error.code, renameSettings(error.message)) : error;
   }
 }
 
 /** Returns the rules for signing in with certificates, or undefined if that is turned off. */
-export function usersOf(https: Https | undefined, env: Setting['env']): CertifiedUsers | undefined {
+export function usersOf(https: Https | undefined, env: ConsoleContext['env']): CertifiedUsers | undefined {
   if (https?.users === undefined) return undefined;
   const identities = new Identities(https.users.cluster, https.users.idForm);
   const { SYNOD_TLS_CERT: own, SYNOD_USER: user } = env;

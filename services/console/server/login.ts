@@ -40,7 +40,7 @@ export interface Login {
   readonly userOf: (request: IncomingMessage) => User;
 }
 
-export function loginOf({ rights, token: given, users }: LoginOptions): Login {
+export function createLogin({ rights, token: given, users }: LoginOptions): Login {
   const isDrawn = given === undefined && users === undefined;
   const token = isDrawn ? randomBytes(18).toString('base64url') : given;
   const userOf = ({ headers, socket }: IncomingMessage): User => {
@@ -52,7 +52,7 @@ export function loginOf({ rights, token: given, users }: LoginOptions): Login {
       return { name: `the holder of the token ${from}`, rights };
     }
     if (users !== undefined && socket instanceof TLSSocket) {
-      const { name, isOperator } = certified(socket, users);
+      const { name, isOperator } = authenticateCertificate(socket, users);
       return { name: `${name} ${from}`, rights: isOperator ? rights : [] };
     }
     throw refusal("sign in with the console's token");
@@ -68,7 +68,7 @@ export function parseStoreUser({ headers }: IncomingMessage): StoreUser | undefi
   return { name: fields.get('name') ?? '', password: fields.get('password') ?? '' };
 }
 
-function certified(socket: TLSSocket, users: CertifiedUsers): { name: string; isOperator: boolean } {
+function authenticateCertificate(socket: TLSSocket, users: CertifiedUsers): { name: string; isOperator: boolean } {
   const known = identifyBySpiffeId(socket, users.identities);
   if ('unknown' in known) throw refusal(`the user is unknown: ${known.unknown}`);
   const { role, name } = known.caller;

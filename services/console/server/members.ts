@@ -12,11 +12,11 @@ import type { MembersApi } from '../api/members.ts';
 import { certificateReader } from './members/certificates.ts';
 import { makeChange, previewChange } from './members/change.ts';
 import { makeMove, previewMove } from './members/move.ts';
-import { memberIn, pictureOf, standingOf } from './members/picture.ts';
+import { findMemberDetail, buildMembersView, standingOf } from './members/picture.ts';
 import type { Facts, Survey } from './members/picture.ts';
 import { quorumsOf } from './members/quorums.ts';
 import { changes } from './polled.ts';
-import type { Routes, Setting } from './route.ts';
+import type { Routes, ConsoleContext } from './route.ts';
 import { memo } from '../../../shared/process/memo.ts';
 
 /** How long the data that a diagnosis lacks (configuration history and certificates) is cached. */
@@ -29,7 +29,7 @@ const ADDRESS = z
   .string()
   .max(300)
   .refine((given) => (parseHostPort(given)?.port ?? 0) > 0, 'an address must be HOST:PORT');
-const WISH = z
+const CHANGE_REQUEST = z
   .strictObject({
     verb: z.enum(VERBS),
     id: ID.optional(),
@@ -46,12 +46,12 @@ const WISH = z
   );
 const MOVE = z.strictObject({ log: z.string().min(1).max(1_024), to: ID });
 
-export function membersRoutes(setting: Setting): Routes<MembersApi> {
-  const facts = memo(factsReader(setting), FACTS_MS);
-  const survey = async (): Promise<Survey> => ({ ...(await facts()), ...(await setting.look()) });
+export function membersRoutes(context: ConsoleContext): Routes<MembersApi> {
+  const facts = memo(factsReader(context), FACTS_MS);
+  const survey = async (): Promise<Survey> => ({ ...(await facts()), ...(await context.poll()) });
   // Cache the view: every new feed starts by computing it, and any signed-in user can open hundreds of feeds per
   // second.
-  const picture = memo(async () => pictureOf(await survey()), 2 * DEFAULT_TIMING.heartbeatMs);
+  const picture = memo(async () => buildMembersView(await survey()), 2 * DEFAULT_TIMING.heartbeatMs);
   return {
     'members.all': {
       kind: 'feed',
@@ -62,13 +62,13 @@ export function membersRoutes(setting: Setting): Routes<MembersApi> {
       kind: 'feed',
       input: z.strictObject({ name: z.string().max(100), at: z.string().max(300).optional() }),
       run: ({ name, at }, { signal }) =>
-        changes(DEFAULT_TIMING.tickMs, async () => memberIn(await survey(), name, at), signal),
+        changes(DEFAULT_TIMING.tickMs, async () => findMemberDetail(await survey(), name, at), signal),
     },
     'members.whatIf': {
       kind: 'query',
       input: z.strictObject({ lost: z.array(ID).max(ACCEPTORS_MAX) }),
       run: async ({ lost }) => {
-        const standing = standingOf(await setting.look());
+        const standing = standingOf(await context.poll());
         if (standing === undefined)
           throw new SynodError('UNAVAILABLE', 'the members that answer do not report the quorums');
         return quorumsOf(standing, lost);
@@ -77,36 +77,36 @@ export function membersRoutes(setting: Setting): Routes<MembersApi> {
     'members.preview': {
       kind: 'act',
       right: 'operate',
-      input: WISH,
-      run: (wish, { signal }) => previewChange(setting, wish, signal),
+      input: CHANGE_REQUEST,
+      run: (request, { signal }) => previewChange(context, request, signal),
     },
     'members.change': {
       kind: 'act',
       right: 'operate',
       input: z.strictObject({
-        wish: WISH,
+        wish: CHANGE_REQUEST,
         previewed: z.strictObject({
           present: CONFIGURATION,
           successor: CONFIGURATION,
           risks: z.array(z.string().max(32)).max(32).optional(),
         }),
       }),
-      run: async ({ wish, previewed }) => ({ number: await makeChange(setting, wish, previewed) }),
+      run: async ({ wish: request, previewed }) => ({ number: await makeChange(context, request, previewed) }),
     },
-    'members.previewMove': { kind: 'query', input: MOVE, run: (wish) => previewMove(setting, wish) },
+    'members.previewMove': { kind: 'query', input: MOVE, run: (request) => previewMove(context, request) },
     'members.move': {
       kind: 'act',
       right: 'operate',
       input: MOVE.extend({ previewed: z.strictObject({ from: z.int().min(0), number: z.int().min(1) }) }),
-      run: async ({ previewed, ...wish }) => ({ leader: await makeMove(setting, wish, previewed) }),
+      run: async ({ previewed, ...request }) => ({ leader: await makeMove(context, request, previewed) }),
     },
   };
 }
 
-function factsReader(setting: Setting): () => Promise<Facts> {
+function factsReader(context: ConsoleContext): () => Promise<Facts> {
   const certificatesAt = certificateReader();
   return async () => {
-    const [reach, { members }] = await Promise.all([setting.reach(), setting.look()]);
+    const [reach, { members }] = await Promise.all([context.reach(), context.poll()]);
     const answering = members.flatMap(({ place, said }) => (typeof said === 'string' ? [] : [place]));
     const addresses = answering.filter(({ role }) => role === 'acceptor').map(({ address }) => address);
     const [view, certificates] = await Promise.all([
@@ -115,7 +115,7 @@ function factsReader(setting: Setting): () => Promise<Facts> {
         guessed: guessedAmong(answering),
         tls: reach.tls,
         timeoutMs: reach.timeoutMs,
-        signal: setting.stopping,
+        signal: context.stopping,
       })
         .look()
         .catch((error: unknown) => {

@@ -9,13 +9,13 @@ import { checkCluster, DEMOS } from '../../../shared/ops/demo/demos.ts';
 import type { Demo } from '../../../shared/ops/demo/demos.ts';
 import { withPresentAcceptors } from '../../../shared/ops/gather.ts';
 import { keyOf } from '../api/overview.ts';
-import { LINK_HURTS, MEMBER_HURTS, TOURS } from '../api/play.ts';
+import { LINK_FAULTS, MEMBER_FAULTS, TOURS } from '../api/play.ts';
 import type { PlayApi, TourOffer } from '../api/play.ts';
 import type { Nothing } from '../api/protocol.ts';
-import { Ground } from './play/playground.ts';
+import { SharedPlayground } from './play/playground.ts';
 import { RunningTour } from './play/tour.ts';
 import { changes } from './polled.ts';
-import type { Call, Routes, Setting } from './route.ts';
+import type { Call, Routes, ConsoleContext } from './route.ts';
 import { memo } from '../../../shared/process/memo.ts';
 import { text } from './language.ts';
 
@@ -24,26 +24,26 @@ const GRACE_MS = DEFAULT_TIMING.idleMs / 2;
 
 const NOTHING = z.strictObject({});
 const WHO = z.strictObject({ role: z.enum(['proposer', 'acceptor', 'learner']), id: z.int().min(1).max(1_000) });
-const HURT = z.union([
-  z.strictObject({ kind: z.enum(MEMBER_HURTS), member: WHO }),
+const FAULT_SPEC = z.union([
+  z.strictObject({ kind: z.enum(MEMBER_FAULTS), member: WHO }),
   z
-    .strictObject({ kind: z.enum(LINK_HURTS), member: WHO, to: WHO })
+    .strictObject({ kind: z.enum(LINK_FAULTS), member: WHO, to: WHO })
     .refine(({ member, to }) => keyOf(member) !== keyOf(to), 'a link has two different ends'),
 ]);
 const FAULT_ID = z.string().regex(/^[\w.-]{1,64}$/);
 
-export function playRoutes(setting: Setting): Routes<PlayApi> {
-  const ground = new Ground(setting);
+export function playRoutes(context: ConsoleContext): Routes<PlayApi> {
+  const ground = new SharedPlayground(context);
   let tour: RunningTour | undefined;
   const players = new Audience(GRACE_MS, () => ground.stopProbe());
-  const tourists = new Audience(GRACE_MS, () => void tour?.stop(text('No page showed it any more.')));
-  const { act, idle } = inTurns(setting.stopping);
-  const offers = memo(() => offersOf(setting), 1_000);
+  const tourViewers = new Audience(GRACE_MS, () => void tour?.stop(text('No page showed it any more.')));
+  const { act, idle } = createActionQueue(context.stopping);
+  const offers = memo(() => offersOf(context), 1_000);
   const requireNoTour = (): void => {
     if (tour?.isRunning === true)
       throw new SynodError('FAILED_PRECONDITION', `the tour "${tour.shown.name}" is running: finish or stop it first`);
   };
-  setting.onStop?.(async () => {
+  context.onStop?.(async () => {
     await idle();
     await tour?.stop(text('The console has stopped.'));
     await ground.stop(true);
@@ -62,24 +62,24 @@ export function playRoutes(setting: Setting): Routes<PlayApi> {
       players.expect();
     }),
     'play.stop': act(NOTHING, () => ground.stop()),
-    'play.hurt': act(HURT, async (hurt) => {
+    'play.hurt': act(FAULT_SPEC, async (hurt) => {
       requireNoTour();
-      await ground.hurt(hurt);
+      await ground.inject(hurt);
     }),
     'play.heal': act(z.strictObject({ id: FAULT_ID.optional() }), async ({ id }) => {
       requireNoTour();
       await ground.heal(id);
     }),
     tours: { kind: 'query', input: NOTHING, run: offers },
-    tour: follow(tourists, () => Promise.resolve({ tour: tour?.shown ?? null })),
+    tour: follow(tourViewers, () => Promise.resolve({ tour: tour?.shown ?? null })),
     'tour.start': act(z.strictObject({ name: z.enum(TOURS) }), async ({ name }) => {
       requireNoTour();
       await ground.requireNoFault();
-      const reach = await stageOf(setting);
+      const reach = await stageOf(context);
       await checkCluster(name, DEMOS[name] as Demo, reach);
       ground.stopProbe();
       tour = new RunningTour(name, DEMOS[name] as Demo, reach);
-      tourists.expect();
+      tourViewers.expect();
     }),
     'tour.next': act(z.strictObject({ played: z.int().min(0).max(100) }), ({ played }) => {
       if (tour === undefined) throw new SynodError('FAILED_PRECONDITION', 'no tour is running: start one');
@@ -96,7 +96,7 @@ const WAITING_MAX = 16;
  * Returns `act`, which builds routes that run one at a time, so that an action's checks still hold when it takes
  * effect. `idle` waits for all queued actions.
  */
-function inTurns(stopping: AbortSignal) {
+function createActionQueue(stopping: AbortSignal) {
   let last: Promise<unknown> = Promise.resolve();
   let waiting = 0;
   const act = <Input>(input: z.ZodType<Input>, run: (input: Input) => Promise<void> | void) => ({
@@ -120,12 +120,12 @@ function inTurns(stopping: AbortSignal) {
 }
 
 /** Returns the members for a tour, with the long timeout so that a slow member does not fail the tour. */
-async function stageOf(setting: Setting) {
-  return withPresentAcceptors({ ...(await setting.reach()), timeoutMs: setting.patienceMs }, { standbys: false });
+async function stageOf(context: ConsoleContext) {
+  return withPresentAcceptors({ ...(await context.reach()), timeoutMs: context.callTimeoutMs }, { standbys: false });
 }
 
-async function offersOf(setting: Setting): Promise<TourOffer[]> {
-  const reach = await stageOf(setting);
+async function offersOf(context: ConsoleContext): Promise<TourOffer[]> {
+  const reach = await stageOf(context);
   return Promise.all(
     TOURS.map(async (name) => {
       const demo = DEMOS[name] as Demo;

@@ -10,7 +10,7 @@ import { lister, pageOf } from './proposals/listing.ts';
 import { liveSource } from './proposals/live.ts';
 import { Names } from './proposals/names.ts';
 import { recordedSource } from './proposals/recorded.ts';
-import type { Call, Routes, Setting } from './route.ts';
+import type { Call, Routes, ConsoleContext } from './route.ts';
 
 const TEST_LOG = 'console-test';
 const SEND_MS = DEFAULT_TIMING.roundMs;
@@ -33,13 +33,13 @@ const WHICH = z.union([
   z.strictObject({ store: z.string().max(200), revision: z.int().min(0) }),
 ]);
 
-export function proposalsRoutes(setting: Setting): Routes<ProposalsApi> {
-  const source = setting.recording === undefined ? liveSource(setting) : recordedSource(setting.recording);
+export function proposalsRoutes(context: ConsoleContext): Routes<ProposalsApi> {
+  const source = context.recording === undefined ? liveSource(context) : recordedSource(context.recording);
   async function* feed<T>(
     { signal, storeUser }: Call,
     begin: (names: Names) => Promise<() => Promise<T>>,
   ): AsyncGenerator<T> {
-    const names = new Names(setting, signal, storeUser);
+    const names = new Names(context, signal, storeUser);
     try {
       yield* changes(SEND_MS, await begin(names), signal);
     } finally {
@@ -57,11 +57,15 @@ export function proposalsRoutes(setting: Setting): Routes<ProposalsApi> {
       input: WHICH,
       run: (which, call) => feed(call, (names) => Promise.resolve(() => pageOf(source, names, which))),
     },
-    'proposals.test': { kind: 'act', right: 'write', input: z.strictObject({}), run: () => proposeTest(setting) },
+    'proposals.test': { kind: 'act', right: 'write', input: z.strictObject({}), run: () => proposeTest(context) },
   };
 }
 
-async function proposeTest({ reach, recording, patienceMs }: Setting): Promise<{ log: string; slot: number }> {
+async function proposeTest({
+  reach,
+  recording,
+  callTimeoutMs: patienceMs,
+}: ConsoleContext): Promise<{ log: string; slot: number }> {
   if (recording !== undefined) throw new SynodError('FAILED_PRECONDITION', 'a recording takes no proposals');
   const { endpoints, tls } = await reach();
   const client = connect({ tls, proposers: endpoints.reachable('proposer'), learners: [], timeoutMs: patienceMs });

@@ -4,7 +4,7 @@ import type { Log } from '../../../shared/base/log.ts';
 import type { Reach } from '../../../shared/ops/reach.ts';
 import type { Recording } from '../../../shared/ops/trace/recording.ts';
 import type { Act, Feed, Query, Right, Role, StoreUser } from '../api/protocol.ts';
-import type { Look } from './overview/live.ts';
+import type { ClusterPoll } from './overview/live.ts';
 
 /** Controls the member processes of a local cluster, through their parent process. */
 export interface Processes {
@@ -12,19 +12,19 @@ export interface Processes {
   /** Resumes a paused member, or restarts a killed one. */
   readonly revive: (role: Role, id: number) => Promise<void>;
   /** Lists the members that are currently paused or killed. */
-  readonly hurt: () => Promise<readonly { role: Role; id: number; what: 'kill' | 'pause' }[]>;
+  readonly listFaulted: () => Promise<readonly { role: Role; id: number; what: 'kill' | 'pause' }[]>;
 }
 
 /** The state that all routes share for the lifetime of the console. */
-export interface Setting {
+export interface ConsoleContext {
   /** Returns the members' current addresses, cached briefly. Rejects if the console shows a recording. */
   readonly reach: () => Promise<Reach>;
   /** Returns the latest diagnosis of the cluster, cached briefly. All views use it, so they agree with each other. */
-  readonly look: () => Promise<Look>;
+  readonly poll: () => Promise<ClusterPoll>;
   /**
    * The timeout of a call to a member for an action, a preview or a store read. `reach` has a shorter one, for polling.
    */
-  readonly patienceMs: number;
+  readonly callTimeoutMs: number;
   /**
    * The console's environment, with its flags merged in as variables: SYNOD_ENDPOINTS, _PORT_BASE, _ENDPOINT, _TLS_…,
    * _SECRET, _USER, _PASSWORD.

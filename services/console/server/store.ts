@@ -4,7 +4,7 @@ import type { StoreClient } from '../../../shared/client/store/client.ts';
 import type { StoreUser } from '../api/protocol.ts';
 import { DRAFT_FORMS, DRAFT_MAX, FORMS } from '../api/store.ts';
 import type { InStore, StoreApi, Written } from '../api/store.ts';
-import type { Call, Routes, Setting } from './route.ts';
+import type { Call, Routes, ConsoleContext } from './route.ts';
 import { deleteKey, putKey, restoreKey, revokeLease } from './store/acts.ts';
 import { followChanges } from './store/changes.ts';
 import { followKey } from './store/key.ts';
@@ -27,8 +27,8 @@ const lease = z.string().regex(/^[0-9a-f]{1,16}$/, 'must be up to 16 hex digits,
 const fromLease = z.strictObject({ store, from: lease.or(z.literal('')) });
 const guarded = z.strictObject({ store, key, seen: revision });
 
-export function storeRoutes(setting: Setting): Routes<StoreApi> {
-  const [forActs, forReads] = [new Stores(setting), new Stores(setting, (lookUp) => memo(lookUp))];
+export function storeRoutes(context: ConsoleContext): Routes<StoreApi> {
+  const [forActs, forReads] = [new Stores(context), new Stores(context, (lookUp) => memo(lookUp))];
   const clients = new SharedClients(([name, user]: [string, StoreUser | undefined]) => forReads.open(name, user));
   const ids = new LeaseIds();
 
@@ -95,13 +95,13 @@ export function storeRoutes(setting: Setting): Routes<StoreApi> {
         isThorough: z.boolean(),
         form: z.enum(FORMS).optional(),
       }),
-      ({ client }, wish, signal) => followKey(client, wish, signal, setting.patienceMs),
+      ({ client }, request, signal) => followKey(client, request, signal, context.callTimeoutMs),
     ),
     'store.changes': feed(z.strictObject({ store, prefix: part }), followChanges),
-    'store.leases': feed(fromLease.extend({ lease: lease.optional() }), (reader, wish, signal) =>
-      followLeases(reader, wish, signal, ids),
+    'store.leases': feed(fromLease.extend({ lease: lease.optional() }), (reader, request, signal) =>
+      followLeases(reader, request, signal, ids),
     ),
-    'store.lines': feed(fromLease, (reader, wish, signal) => followLines(reader, wish, signal, ids)),
+    'store.lines': feed(fromLease, (reader, request, signal) => followLines(reader, request, signal, ids)),
     'store.put': act(guarded.extend({ form: z.enum(DRAFT_FORMS), text: z.string().max(DRAFT_MAX) }), putKey),
     'store.restore': act(guarded.extend({ at: revision.min(1) }), restoreKey),
     'store.delete': act(guarded, deleteKey),

@@ -10,10 +10,10 @@ import {
   isEqual,
   isHigher,
   isPromised,
-  named,
+  listNames,
   promisers,
   sentOnly,
-  those,
+  findEvents,
   verdict,
   votedAlone,
 } from './claims.ts';
@@ -43,7 +43,7 @@ export async function basic(stage: Stage): Promise<void> {
   await stage.scene(
     text(
       'Phase 1 of {p1}, which cannot reach {away}. The promise of {held} is delayed, so that we can step in between the phases.',
-      { p1, away: named(away), held, awayList: listText(away) },
+      { p1, away: listNames(away), held, awayList: listText(away) },
     ),
     {
       sentence: `${p1} gets a majority of promises, but its value ${FIRST} reaches only one acceptor.`,
@@ -51,7 +51,7 @@ export async function basic(stage: Stage): Promise<void> {
     },
   );
   await stage.cut([p1], away);
-  await stage.hold(HOLD_MS, [held], [p1]);
+  await stage.delay(HOLD_MS, [held], [p1]);
   const answer = stage.client(p1).decide(stage.log, FIRST);
   // Avoid an unhandled rejection if the call fails while another step is awaited.
   answer.catch(() => undefined);
@@ -82,11 +82,11 @@ async function halfDone(stage: Stage, p1: string): Promise<Ballot> {
   const last = acceptors.at(-1) ?? '';
   const isOwn = ({ proposer }: Ballot): boolean => `p${proposer}` === p1;
   await stage.until('a quorum promises the first ballot', (events) =>
-    those(events, 'promised').some(({ ballot }) => isOwn(ballot) && promisers(events, ballot).size >= quorum),
+    findEvents(events, 'promised').some(({ ballot }) => isOwn(ballot) && promisers(events, ballot).size >= quorum),
   );
   await stage.cut([p1], acceptors.slice(0, -1), 'one');
   const vote = await stage.maybe(
-    (events) => those(events, 'voted', { by: last }).find(({ ballot }) => isOwn(ballot)),
+    (events) => findEvents(events, 'voted', { by: last }).find(({ ballot }) => isOwn(ballot)),
     VOTE_MS,
   );
   await stage.cut([p1], [last]);
@@ -122,7 +122,7 @@ async function overtaken(stage: Stage, p2: string, first: Ballot): Promise<void>
     text('Now {p2} wants {second} in the same slot. It reaches every acceptor except {away}: just a majority.', {
       p2,
       second: SECOND,
-      away: named(away),
+      away: listNames(away),
       awayList: listText(away),
     }),
     {
@@ -132,7 +132,10 @@ async function overtaken(stage: Stage, p2: string, first: Ballot): Promise<void>
   );
   await stage.cut([p2], away);
   const decided = await stage.client(p2).decide(stage.log, SECOND);
-  const { ballot } = await stage.until('the second proposer sees it chosen', (events) => those(events, 'chosen')[0]);
+  const { ballot } = await stage.until(
+    'the second proposer sees it chosen',
+    (events) => findEvents(events, 'chosen')[0],
+  );
   await stage.applied(0);
   stage.claim(
     text('The ballot of {p2} is higher, so its promises shut the first one out.', { p2 }),
@@ -142,7 +145,7 @@ async function overtaken(stage: Stage, p2: string, first: Ballot): Promise<void>
     text('One promise reported a vote for {first}. It may have been the decisive one: {p2} cannot ask {away}.', {
       first: FIRST,
       p2,
-      away: named(away),
+      away: listNames(away),
       awayList: listText(away),
     }),
     foundVote(stage.events, p2, ballot, { slot: 0, earlier: first, value: FIRST }),

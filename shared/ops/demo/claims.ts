@@ -34,7 +34,7 @@ export interface Where {
 }
 
 /** Returns the events of one kind that match the filter. */
-export function those<K extends TraceKind>(events: Events, kind: K, where: Where = {}) {
+export function findEvents<K extends TraceKind>(events: Events, kind: K, where: Where = {}) {
   const { by, slot, ballot, message } = where;
   return events.filter(
     (each): each is Traced & { readonly kind: K } =>
@@ -60,15 +60,15 @@ export function membersOf(events: Events): Set<string> {
 }
 
 export function promisers(events: Events, ballot: Ballot): Set<string> {
-  return membersOf(those(events, 'promised', { ballot }));
+  return membersOf(findEvents(events, 'promised', { ballot }));
 }
 
 export function voters(events: Events, slot: number, ballot: Ballot): Set<string> {
-  return membersOf(those(events, 'voted', { slot, ballot }));
+  return membersOf(findEvents(events, 'voted', { slot, ballot }));
 }
 
 /** Lists members in English: `a1`, `a1, a2 and a3`, or `nobody`. */
-export function named(members: Iterable<string>): string {
+export function listNames(members: Iterable<string>): string {
   const all = [...members].sort();
   const last = all.pop() ?? 'nobody';
   return all.length === 0 ? last : `${all.join(', ')} and ${last}`;
@@ -81,10 +81,10 @@ export function valueText(value: Uint8Array | undefined): string {
 /**
  * Whether the trace has caught up with a member: the events cover all the progress that its status reports for the log.
  */
-export function isTold(events: Events, { id, said }: Pick<Member, 'id' | 'said'>): boolean {
+export function hasTraceCaughtUp(events: Events, { id, said }: Pick<Member, 'id' | 'said'>): boolean {
   if (typeof said === 'string') return true;
   const by = memberShort({ role: said.role, id });
-  const has = (kind: TraceKind, slot: number): boolean => slot < 0 || those(events, kind, { by, slot }).length > 0;
+  const has = (kind: TraceKind, slot: number): boolean => slot < 0 || findEvents(events, kind, { by, slot }).length > 0;
   switch (said.role) {
     case 'acceptor':
       return said.logs.every(({ highest = -1 }) => has('voted', highest));
@@ -102,7 +102,7 @@ export function isTold(events: Events, { id, said }: Pick<Member, 'id' | 'said'>
 /** Checks that at least `quorum` acceptors promised the ballot. */
 export function isPromised(events: Events, ballot: Ballot, quorum: number): Verdict {
   const who = promisers(events, ballot);
-  return verdict(who.size >= quorum, `${named(who)} promised ${shortBallot(ballot)}`);
+  return verdict(who.size >= quorum, `${listNames(who)} promised ${shortBallot(ballot)}`);
 }
 
 /** Checks that this acceptor, and no other, voted in the slot at the ballot. */
@@ -124,7 +124,7 @@ export function isChosen(
 }
 
 function votersText(who: Iterable<string>, slot: number, ballot: Ballot): string {
-  return `${named(who)} voted in slot ${slot} at ${shortBallot(ballot)}`;
+  return `${listNames(who)} voted in slot ${slot} at ${shortBallot(ballot)}`;
 }
 
 /**
@@ -137,9 +137,9 @@ export function foundVote(
   ballot: Ballot,
   { slot, earlier, value }: { readonly slot: number; readonly earlier: Ballot; readonly value: string },
 ): Verdict {
-  const [sent] = those(events, 'sent', { by, slot, ballot, message: 'accept' });
+  const [sent] = findEvents(events, 'sent', { by, slot, ballot, message: 'accept' });
   const before = sent === undefined ? events : events.slice(0, events.indexOf(sent));
-  for (const { peer, votes } of those(before, 'received', { by, ballot, message: 'promise' })) {
+  for (const { peer, votes } of findEvents(before, 'received', { by, ballot, message: 'promise' })) {
     const vote = votes.find((one) => covers(one, slot) && isSame(one.ballot, earlier));
     if (vote === undefined) continue;
     // For a range of votes, the trace has only the first value.
@@ -155,7 +155,7 @@ export function foundVote(
  * ballot is considered.
  */
 export function sentOnly(events: Events, by: string, slot: number, value: string, ballot?: Ballot): Verdict {
-  const sent = those(events, 'sent', { by, slot, ballot, message: 'accept' });
+  const sent = findEvents(events, 'sent', { by, slot, ballot, message: 'accept' });
   // For a batch of values, the trace has only the first one.
   const told = sent.flatMap((each) => (each.first === slot && each.value !== undefined ? valueText(each.value) : []));
   const what = sent.length === 0 ? 'no Accept' : [...new Set(told)].join(', ') || 'several values';
@@ -169,7 +169,7 @@ export function isHigher(ballot: Ballot, than: Ballot): Verdict {
 
 /** Checks that no proposer sent a Prepare. */
 export function withoutPrepare(events: Events): Verdict {
-  const [prepare] = those(events, 'sent', { message: 'prepare' });
+  const [prepare] = findEvents(events, 'sent', { message: 'prepare' });
   return prepare === undefined
     ? verdict(true, 'no Prepare was sent')
     : verdict(false, `${memberShort(prepare.member)} sent Prepare(${shortBallot(prepare.ballot)})`);
@@ -180,23 +180,26 @@ export function nothingChosen(events: Events, quorum: number): Verdict {
   const seen = events.find(({ kind }) => kind === 'chosen' || kind === 'learned');
   if (seen !== undefined)
     return verdict(false, `${memberShort(seen.member)} saw ${slotsText(seen.first, seen.count)} chosen`);
-  const most = Math.max(0, ...those(events, 'voted').map(({ first, ballot }) => voters(events, first, ballot).size));
+  const most = Math.max(
+    0,
+    ...findEvents(events, 'voted').map(({ first, ballot }) => voters(events, first, ballot).size),
+  );
   return verdict(most < quorum, `at most ${most} of the ${quorum} votes that it takes`);
 }
 
 /** Checks that the learner had received votes from `quorum` acceptors at one ballot before it learned the slot. */
 export function counted(events: Events, by: string, slot: number, quorum: number): Verdict {
-  const [learned] = those(events, 'learned', { by, slot });
+  const [learned] = findEvents(events, 'learned', { by, slot });
   if (learned === undefined) return verdict(false, `${by} did not learn slot ${slot}`);
   const before = events.slice(0, events.indexOf(learned));
-  const votes = those(before, 'received', { by, slot, ballot: learned.ballot, message: 'votes' });
+  const votes = findEvents(before, 'received', { by, slot, ballot: learned.ballot, message: 'votes' });
   const who = new Set(votes.map(({ peer }) => memberShort(peer)));
-  return verdict(who.size >= quorum, `${by} had the votes of ${named(who)} when it learned slot ${slot}`);
+  return verdict(who.size >= quorum, `${by} had the votes of ${listNames(who)} when it learned slot ${slot}`);
 }
 
 /** Checks that the learner learned and applied nothing. */
 export function stoodStill(events: Events, by: string): Verdict {
-  const [moved] = [...those(events, 'learned', { by }), ...those(events, 'applied', { by })];
+  const [moved] = [...findEvents(events, 'learned', { by }), ...findEvents(events, 'applied', { by })];
   return moved === undefined
     ? verdict(true, `${by} learned and applied nothing`)
     : verdict(false, `${by} ${moved.kind} ${slotsText(moved.first, moved.count)}`);
@@ -205,7 +208,7 @@ export function stoodStill(events: Events, by: string): Verdict {
 /** Checks that the learner applied the slots [0, end) in order, each once. */
 export function appliedInOrder(events: Events, by: string, end: number): Verdict {
   let next = 0;
-  for (const { first, count } of those(events, 'applied', { by })) {
+  for (const { first, count } of findEvents(events, 'applied', { by })) {
     if (first !== next) return verdict(false, `${by} applied slot ${first} after ${next - 1}`);
     next += count;
   }

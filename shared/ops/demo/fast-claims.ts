@@ -5,7 +5,17 @@ import type { Traced } from '../../client/trace.ts';
 import { compareBallots } from '../../paxos/ballot.ts';
 import type { Member } from '../gather.ts';
 import { shortBallot } from '../trace/words.ts';
-import { covers, isSame, membersOf, named, those, valueText, verdict, voters, withoutPrepare } from './claims.ts';
+import {
+  covers,
+  isSame,
+  membersOf,
+  listNames,
+  findEvents,
+  valueText,
+  verdict,
+  voters,
+  withoutPrepare,
+} from './claims.ts';
 import type { Events, Verdict } from './claims.ts';
 
 /** The number of acceptors, and the size of a fast quorum. */
@@ -29,12 +39,13 @@ function addVote(votes: Votes, value: string, acceptor: string): void {
 
 function votesAt(events: Events, place: Place): Votes {
   const votes: Votes = new Map();
-  for (const { value, member } of those(events, 'voted', place)) addVote(votes, valueText(value), memberShort(member));
+  for (const { value, member } of findEvents(events, 'voted', place))
+    addVote(votes, valueText(value), memberShort(member));
   return votes;
 }
 
 function votesText(votes: Votes): string {
-  return [...votes].map(([value, who]) => `${value}: ${named(who)}`).join('; ') || 'nobody voted';
+  return [...votes].map(([value, who]) => `${value}: ${listNames(who)}`).join('; ') || 'nobody voted';
 }
 
 /** Checks that each of the values got votes at the fast ballot, and that none can still reach a fast quorum. */
@@ -47,8 +58,8 @@ export function isCollision(events: Events, place: Place, values: readonly strin
 
 /** Checks that at least one proposer detected the collision. */
 export function sawCollision(events: Events, place: Place): Verdict {
-  const who = membersOf(those(events, 'collision', place));
-  return verdict(who.size > 0, `seen by ${named(who)}`);
+  const who = membersOf(findEvents(events, 'collision', place));
+  return verdict(who.size > 0, `seen by ${listNames(who)}`);
 }
 
 /** Checks that a fast quorum voted for the value, and that no proposer sent a Prepare. */
@@ -62,7 +73,7 @@ export function isChosenFast(events: Events, place: Place, value: string, fast: 
 /** Checks that fewer acceptors than a fast quorum voted at the fast ballot. */
 export function tooFew(events: Events, { slot, ballot }: Place, fast: number): Verdict {
   const who = voters(events, slot, ballot);
-  return verdict(who.size < fast, `${named(who)} voted at ${shortBallot(ballot)}; it takes ${fast}`);
+  return verdict(who.size < fast, `${listNames(who)} voted at ${shortBallot(ballot)}; it takes ${fast}`);
 }
 
 export type SendingOf = (received: Traced) => Traced | undefined;
@@ -100,11 +111,11 @@ export function inDelays(way: readonly Traced[], end: Traced, wanted: number): V
  * decides.
  */
 export function pickedByPromises(events: Events, by: string, ballot: Ballot, place: Place, sizes: Sizes): Verdict {
-  const [sent] = those(events, 'sent', { by, ballot, slot: place.slot, message: 'accept' });
+  const [sent] = findEvents(events, 'sent', { by, ballot, slot: place.slot, message: 'accept' });
   if (sent === undefined) return verdict(false, `${by} sent no Accept(${shortBallot(ballot)})`);
   const value = valueText(sent.value);
   const before = events.slice(0, events.indexOf(sent));
-  const promises = those(before, 'received', { by, ballot, message: 'promise' });
+  const promises = findEvents(before, 'received', { by, ballot, message: 'promise' });
   const reported = promises.flatMap(({ peer, votes }) =>
     votes.flatMap((vote) => (covers(vote, place.slot) ? [{ ...vote, by: memberShort(peer) }] : [])),
   );
@@ -125,15 +136,15 @@ export function pickedByPromises(events: Events, by: string, ballot: Ballot, pla
  * ballot, which acceptors do not echo back.
  */
 export function pickedByVotes(events: Events, by: string, place: Place, own: string, sizes: Sizes): Verdict {
-  const [start] = those(events, 'recovering', { by, slot: place.slot });
+  const [start] = findEvents(events, 'recovering', { by, slot: place.slot });
   if (start === undefined) return verdict(false, `${by} recovered nothing`);
   const at = events.indexOf(start);
-  const sent = those(events.slice(at), 'sent', { by }).find(
+  const sent = findEvents(events.slice(at), 'sent', { by }).find(
     (each) => each.message === 'prepare' || (each.message === 'accept' && covers(each, place.slot)),
   );
   if (sent?.message !== 'accept') return verdict(false, `${by} sent ${sent === undefined ? 'no Accept' : 'a Prepare'}`);
   const votes: Votes = new Map();
-  for (const { message, peer, value } of those(events.slice(0, at), 'received', { by, ...place }))
+  for (const { message, peer, value } of findEvents(events.slice(0, at), 'received', { by, ...place }))
     if (message === 'accepted' || (message === 'reject' && value !== undefined))
       addVote(votes, value === undefined ? own : valueText(value), memberShort(peer));
   const heard = new Set([...votes.values()].flatMap((who) => [...who]));
@@ -151,8 +162,8 @@ function picked(votes: Votes, quorum: number, sent: string, { acceptors, fast }:
 /** Checks that the proposer forwarded a proposal to the leader and received its response. */
 export function wentToLeader(events: Events, by: string, leader: string): Verdict {
   const both = [
-    ...those(events, 'sent', { by, message: 'forward' }),
-    ...those(events, 'received', { by, message: 'forwarded' }),
+    ...findEvents(events, 'sent', { by, message: 'forward' }),
+    ...findEvents(events, 'received', { by, message: 'forwarded' }),
   ].filter(({ peer }) => memberShort(peer) === leader);
   const found = new Set(both.map(({ message }) => (message === 'forward' ? 'proposal' : 'answer')));
   return verdict(found.size === 2, `between ${by} and ${leader}: ${[...found].join(' and ') || 'nothing'}`);

@@ -7,7 +7,7 @@ import type { Traced } from '../../client/trace.ts';
 import { BALLOT_ZERO } from '../../paxos/ballot.ts';
 import { bitCount, majority } from '../../paxos/quorum/quorum.ts';
 import { shortBallot } from '../trace/words.ts';
-import { isChosen, isEqual, membersOf, named, those, verdict, voters } from './claims.ts';
+import { isChosen, isEqual, membersOf, listNames, findEvents, verdict, voters } from './claims.ts';
 import type { Verdict } from './claims.ts';
 import {
   countedSince,
@@ -95,8 +95,8 @@ async function twoDelays(stage: Stage, { acceptors, fast: quorum }: Sizes): Prom
     text('A fast quorum voted for it. Nobody led, and nobody was asked for a promise.'),
     isChosenFast(stage.events, START, ONE, quorum),
   );
-  const [learned] = those(stage.events, 'learned');
-  const [chosen] = those(stage.events, 'chosen', { by: p1 });
+  const [learned] = findEvents(stage.events, 'learned');
+  const [chosen] = findEvents(stage.events, 'chosen', { by: p1 });
   stage.claim(
     text('The learner knew after two message delays: proposer, acceptor, learner.'),
     cameAfter(stage, learned, START, 2),
@@ -145,7 +145,7 @@ async function collided(stage: Stage, sizes: Sizes): Promise<number> {
   await stage.applied(0);
   const decided = await answers;
   await stage.settle();
-  const ballot = those(stage.events, 'learned')[0]?.ballot ?? BALLOT_ZERO;
+  const ballot = findEvents(stage.events, 'learned')[0]?.ballot ?? BALLOT_ZERO;
   const winner = `p${ballot.proposer}`;
   stage.claim(
     text(
@@ -180,7 +180,7 @@ async function coordinated(stage: Stage, sizes: Sizes): Promise<void> {
   answers.catch(() => undefined);
   await crossed(stage, place, sizes);
   const { slot } = place;
-  const recovering = await stage.maybe((events) => those(events, 'recovering', { slot })[0], SEEN_MS);
+  const recovering = await stage.maybe((events) => findEvents(events, 'recovering', { slot })[0], SEEN_MS);
   await stage.heal();
   // An event without a cause means that a timer, not the collision, started the recovery.
   if (recovering === undefined || recovering.cause === 0)
@@ -198,7 +198,7 @@ async function coordinated(stage: Stage, sizes: Sizes): Promise<void> {
   );
   stage.claim(
     text('Four message delays, collision included. Only the opener may do this, and only for this slot.'),
-    cameAfter(stage, those(stage.events, 'learned', { slot })[0], place, 4),
+    cameAfter(stage, findEvents(stage.events, 'learned', { slot })[0], place, 4),
   );
   const found = (await stage.values()).filter((value) => value === RED || value === BLUE);
   stage.claim(
@@ -239,10 +239,10 @@ async function openedLog(stage: Stage, propose: Propose) {
   );
   const { first, ballot } = await stage.until(
     'the leader opens the log for fast voting',
-    (events) => those(events, 'opened', { by: leader })[0],
+    (events) => findEvents(events, 'opened', { by: leader })[0],
     OPEN_MS,
   );
-  const open = () => [...membersOf(those(stage.events, 'opened', { ballot }))].filter((name) => name !== leader);
+  const open = () => [...membersOf(findEvents(stage.events, 'opened', { ballot }))].filter((name) => name !== leader);
   await stage.until('all acceptors are open', () => open().length === stage.acceptors.length);
   await stage.settle();
   stage.claim(
@@ -250,7 +250,7 @@ async function openedLog(stage: Stage, propose: Propose) {
       ballot: shortBallot(ballot),
       first,
     }),
-    verdict(open().length === stage.acceptors.length, `open: ${named(open())}`),
+    verdict(open().length === stage.acceptors.length, `open: ${listNames(open())}`),
   );
   return { leader, other, place: { slot: first, ballot } };
 }
@@ -264,26 +264,26 @@ async function withoutQuorum(stage: Stage, sizes: Sizes): Promise<void> {
   await stage.scene(
     isLarger
       ? text('{away} cannot reach anybody. A majority is left, but no fast quorum in time: that takes {fast}.', {
-          away: named(away),
+          away: listNames(away),
           fast: sizes.fast,
           awayList: listText(away),
         })
       : text(
           '{away} cannot reach anybody. Messages from {p1} to {slow} are {slowMs} ms late. A majority is left, but no fast quorum in time: that takes {fast}.',
-          { away: named(away), p1, slow, slowMs: String(SLOW_MS), fast: sizes.fast, awayList: listText(away) },
+          { away: listNames(away), p1, slow, slowMs: String(SLOW_MS), fast: sizes.fast, awayList: listText(away) },
         ),
   );
   await stage.isolate(away);
-  if (!isLarger) await stage.hold(SLOW_MS, [p1], [slow]);
+  if (!isLarger) await stage.delay(SLOW_MS, [p1], [slow]);
   const decided = await stage.client(p1).decide(stage.log, ONE, { protocol: 'fast' });
   await stage.applied(0);
   // A late vote may also complete a fast quorum at ballot zero. Only learners see that.
   const { ballot } = await stage.until(
     'the proposer sees it chosen',
-    (events) => those(events, 'chosen', { by: p1 })[0],
+    (events) => findEvents(events, 'chosen', { by: p1 })[0],
   );
   await stage.settle();
-  const [prepare] = those(stage.events, 'sent', { message: 'prepare' });
+  const [prepare] = findEvents(stage.events, 'sent', { message: 'prepare' });
   stage.claim(
     text('Too few votes came in time. That is all a proposer can know.'),
     tooFew(prepare === undefined ? [] : stage.events.slice(0, stage.events.indexOf(prepare)), START, sizes.fast),
@@ -307,13 +307,13 @@ async function withoutQuorum(stage: Stage, sizes: Sizes): Promise<void> {
 async function cross(stage: Stage, one: string, two: string): Promise<Text> {
   const half = Math.ceil(stage.acceptors.length / 2);
   const [near, far] = [stage.acceptors.slice(0, half), stage.acceptors.slice(half)];
-  await stage.hold(HOLD_MS, [one], far);
-  await stage.hold(HOLD_MS, [two], near);
+  await stage.delay(HOLD_MS, [one], far);
+  await stage.delay(HOLD_MS, [two], near);
   return text('{one} is first at {near}, {two} at {far}: their other messages are {holdMs} ms late.', {
     one,
-    near: named(near),
+    near: listNames(near),
     two,
-    far: named(far),
+    far: listNames(far),
     holdMs: String(HOLD_MS),
     nearList: listText(near),
     farList: listText(far),

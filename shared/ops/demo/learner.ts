@@ -1,7 +1,7 @@
 /** The demo of learning: each learner counts votes on its own, and one falls behind and catches up. */
 import { memberShort } from '../../client/trace.ts';
 import { slotsText } from '../trace/words.ts';
-import { appliedInOrder, counted, isEqual, named, stoodStill, those, verdict } from './claims.ts';
+import { appliedInOrder, counted, isEqual, listNames, stoodStill, findEvents, verdict } from './claims.ts';
 import type { Events, Verdict } from './claims.ts';
 import type { Stage } from './stage.ts';
 import { text } from '../language.ts';
@@ -73,11 +73,11 @@ export async function learner(stage: Stage): Promise<void> {
 
 /** Checks that the lagging learner received votes, and reports what it asked for and who sent them. */
 function caughtUp(events: Events, by: string): Verdict {
-  const from = those(events, 'received', { by, message: 'votes' }).map(({ peer }) => memberShort(peer));
-  const [gap] = those(events, 'gap', { by });
+  const from = findEvents(events, 'received', { by, message: 'votes' }).map(({ peer }) => memberShort(peer));
+  const [gap] = findEvents(events, 'gap', { by });
   const asked =
     gap === undefined
       ? 'it was told without asking'
       : `it missed ${slotsText(gap.first, gap.count)} and asked ${gap.word}`;
-  return verdict(from.length > 0, `${asked}; votes came from ${named(new Set(from))}`);
+  return verdict(from.length > 0, `${asked}; votes came from ${listNames(new Set(from))}`);
 }

@@ -7,9 +7,9 @@ import {
   isEqual,
   isHigher,
   isPromised,
-  named,
+  listNames,
   sentOnly,
-  those,
+  findEvents,
   valueText,
   verdict,
   votedAlone,
@@ -40,7 +40,7 @@ export async function multi(stage: Stage): Promise<void> {
   );
   await client.propose(stage.log, 'one');
   const { ballot } = await stage.until('a proposer leads', (events) =>
-    those(events, 'leader').findLast(({ word }) => word === 'taken'),
+    findEvents(events, 'leader').findLast(({ word }) => word === 'taken'),
   );
   const leader = `p${ballot.proposer}`;
   stage.claim(
@@ -70,7 +70,7 @@ async function takenOver(stage: Stage, client: SynodClient, leader: string, ball
   await stage.scene(
     text(
       '{leader} is cut off from all acceptors except {a1}, and a client gives it one more value, "{half}". ({others} cannot reach any acceptor for now, so that nobody continues before we have looked.)',
-      { leader, a1, half: HALF, others: named(others), othersList: listText(others) },
+      { leader, a1, half: HALF, others: listNames(others), othersList: listText(others) },
     ),
     {
       sentence: `The next value reaches only ${a1}, and then the leader is lost.`,
@@ -78,7 +78,7 @@ async function takenOver(stage: Stage, client: SynodClient, leader: string, ball
     },
   );
   await stage.cut([leader], acceptors.slice(1));
-  const apart = await stage.cut(others, acceptors);
+  const cutIds = await stage.cut(others, acceptors);
   const answer = client.propose(stage.log, HALF);
   answer.catch(() => undefined);
   const slot = await stage.maybe((events) => halfDone(events, a1, leader), VOTE_MS);
@@ -94,7 +94,7 @@ async function takenOver(stage: Stage, client: SynodClient, leader: string, ball
   await stage.scene(
     text(
       'The client has no answer, so it retries at {others}, under the same id. There, phase 1 has to run again. ({away} cannot be reached, so {a1} is part of every majority.)',
-      { others: named(others), away: named(away), a1, othersList: listText(others), awayList: listText(away) },
+      { others: listNames(others), away: listNames(away), a1, othersList: listText(others), awayList: listText(away) },
     ),
     {
       sentence: 'The new leader finds that vote in phase 1, and finishes the slot with the same value.',
@@ -103,10 +103,10 @@ async function takenOver(stage: Stage, client: SynodClient, leader: string, ball
     },
   );
   await stage.cut(others, away);
-  await stage.heal(apart);
+  await stage.heal(cutIds);
   const done = await answer;
   await stage.applied(slot);
-  const [learned] = those(stage.events, 'learned', { slot });
+  const [learned] = findEvents(stage.events, 'learned', { slot });
   const second = learned?.ballot ?? ballot;
   const next = `p${second.proposer}`;
   stage.claim(text('{next} ran phase 1 with a higher ballot.', { next }), isHigher(second, ballot));
@@ -132,7 +132,7 @@ async function takenOver(stage: Stage, client: SynodClient, leader: string, ball
 
 /** Returns the slot in which the leader sent the value `HALF`, once the acceptor `by` has voted there. */
 function halfDone(events: Events, by: string, leader: string): number | undefined {
-  const sent = those(events, 'sent', { by: leader, message: 'accept' });
+  const sent = findEvents(events, 'sent', { by: leader, message: 'accept' });
   const slot = sent.find(({ value }) => valueText(value) === HALF)?.first;
-  return slot !== undefined && those(events, 'voted', { by, slot }).length > 0 ? slot : undefined;
+  return slot !== undefined && findEvents(events, 'voted', { by, slot }).length > 0 ? slot : undefined;
 }

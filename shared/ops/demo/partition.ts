@@ -4,7 +4,7 @@
  */
 import { ClientError } from '../../client/index.ts';
 import type { Ballot } from '../../client/index.ts';
-import { isChosen, isEqual, named, nothingChosen, those, verdict } from './claims.ts';
+import { isChosen, isEqual, listNames, nothingChosen, findEvents, verdict } from './claims.ts';
 import { DemoError } from './stage.ts';
 import type { Stage } from './stage.ts';
 import { listText, text } from '../language.ts';
@@ -22,10 +22,10 @@ export async function partition(stage: Stage): Promise<void> {
   await stage.scene(
     text(
       'One value with all acceptors. Then {minority} cannot reach anybody, and another value is proposed. (A client also opens a session, which takes slot 0.)',
-      { minority: named(minority), minorityList: listText(minority) },
+      { minority: listNames(minority), minorityList: listText(minority) },
     ),
     {
-      sentence: `Values are chosen with all acceptors, and also without ${named(minority)}: a majority is enough.`,
+      sentence: `Values are chosen with all acceptors, and also without ${listNames(minority)}: a majority is enough.`,
       shows: ['accept', 'voted', 'chosen'],
       skipsSession: true,
     },
@@ -77,7 +77,7 @@ export async function partition(stage: Stage): Promise<void> {
   const done = await patient;
   await stage.applied(done.slot);
   const found = await stage.values();
-  const sent = those(stage.events.slice(before), 'proposed').length;
+  const sent = findEvents(stage.events.slice(before), 'proposed').length;
   stage.claim(
     text('The patient client has its answer: slot {slot}. However often its value was sent, it took effect once.', {
       slot: done.slot,

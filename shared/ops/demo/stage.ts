@@ -18,7 +18,7 @@ import type { Place, RoleName } from '../endpoints.ts';
 import { lanesOf, Rows } from '../trace/rows.ts';
 import type { Row } from '../trace/rows.ts';
 import { describe } from '../trace/words.ts';
-import { isTold, those } from './claims.ts';
+import { hasTraceCaughtUp, findEvents } from './claims.ts';
 import type { Events, Verdict } from './claims.ts';
 import { Picture } from './picture.ts';
 import type { Band } from './picture.ts';
@@ -41,7 +41,7 @@ export interface StageOptions {
    * The longest total time for which the output may pause between scenes. The lifetime of faults and the timeout of
    * proposals are extended by it. Default: 0.
    */
-  readonly heldMsMax?: number;
+  readonly pauseMsMax?: number;
   /** The roles that get lanes in the chart. */
   readonly drawn: readonly RoleName[];
   /** Events that are not drawn, because other events show the same thing. */
@@ -70,7 +70,7 @@ const WAIT_MS = 30_000;
 const SETTLE_MS = 60;
 const FLUSH_MS = 120;
 /** The timeout for trace events to catch up with the members' reported progress. */
-const TOLD_MS = 10_000;
+const TRACE_CATCH_UP_MS = 10_000;
 const PROPOSE_MS = 60_000;
 
 /** Housekeeping events, which are never drawn because they teach nothing about Paxos. */
@@ -136,7 +136,7 @@ export class Stage {
 
   /** The time after which an injected fault expires. */
   get faultMs(): number {
-    return FAULT_MS + (this.#options.heldMsMax ?? 0);
+    return FAULT_MS + (this.#options.pauseMsMax ?? 0);
   }
 
   /** After `close`, the members whose faults could not be healed because they did not respond. */
@@ -255,7 +255,7 @@ export class Stage {
   /** Waits until these learners have applied a slot. */
   async applied(slot: number, learners = this.learners): Promise<void> {
     await this.until('the learners apply it', (events) =>
-      learners.every((by) => those(events, 'applied', { by, slot }).length > 0),
+      learners.every((by) => findEvents(events, 'applied', { by, slot }).length > 0),
     );
   }
 
@@ -266,7 +266,7 @@ export class Stage {
    */
   async settle(): Promise<void> {
     const members = await this.members();
-    await this.maybe((events) => members.every((member) => isTold(events, member)), TOLD_MS);
+    await this.maybe((events) => members.every((member) => hasTraceCaughtUp(events, member)), TRACE_CATCH_UP_MS);
     for (let tries = 0; tries < 5; tries++) {
       const drawn = this.#drawn;
       await this.#sleep(2 * SETTLE_MS);
@@ -283,7 +283,7 @@ export class Stage {
     };
     const [proposers, learners] = [addresses('proposer'), addresses('learner')];
     this.#options.signal.throwIfAborted();
-    const timeoutMs = PROPOSE_MS + (this.#options.heldMsMax ?? 0);
+    const timeoutMs = PROPOSE_MS + (this.#options.pauseMsMax ?? 0);
     const client = connect({ proposers, learners, timeoutMs, tls: this.#reach.tls });
     this.#clients.push(client);
     return client;
@@ -303,7 +303,7 @@ export class Stage {
    */
   async cut(left: readonly string[], right: readonly string[], way: 'both' | 'one' = 'both'): Promise<string[]> {
     const [out, back]: FaultDirection[] = way === 'one' ? ['out', 'in'] : ['both', 'both'];
-    const made = [this.#make({ kind: 'cut' }, left, right, out), this.#make({ kind: 'cut' }, right, left, back)];
+    const made = [this.#inject({ kind: 'cut' }, left, right, out), this.#inject({ kind: 'cut' }, right, left, back)];
     const ids = (await Promise.all(made)).flat();
     this.picture.cut(left, right, ids, Date.now());
     if (way === 'both') this.picture.cut(right, left, ids, Date.now());
@@ -317,8 +317,8 @@ export class Stage {
   }
 
   /** Delays the messages from `left` to `right` by `ms`. */
-  async hold(ms: number, left: readonly string[], right: readonly string[]): Promise<void> {
-    await this.#make({ kind: 'delay', ms, jitterMs: 0 }, left, right, 'out');
+  async delay(ms: number, left: readonly string[], right: readonly string[]): Promise<void> {
+    await this.#inject({ kind: 'delay', ms, jitterMs: 0 }, left, right, 'out');
   }
 
   /**
@@ -369,7 +369,7 @@ export class Stage {
     for (const client of this.#clients.splice(0)) client.close();
   };
 
-  async #make(
+  async #inject(
     action: FaultAction,
     at: readonly string[],
     others: readonly string[],

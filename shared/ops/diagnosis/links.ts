@@ -25,12 +25,14 @@ export interface Hearing {
  * Whether two members exchange messages regularly. Acceptors contact each other only at a start or during a
  * configuration change.
  */
-export function talk(from: Who, to: Who): boolean {
+export function exchangeMessages(from: Who, to: Who): boolean {
   return !isSame(from, to) && (from.role !== 'acceptor' || to.role !== 'acceptor');
 }
 
 export function hearingsOf(members: readonly Member[]): Hearing[] {
-  return members.flatMap((from) => members.flatMap((to) => (talk(whoOf(from), whoOf(to)) ? hearingOf(from, to) : [])));
+  return members.flatMap((from) =>
+    members.flatMap((to) => (exchangeMessages(whoOf(from), whoOf(to)) ? hearingOf(from, to) : [])),
+  );
 }
 
 function linkAt({ said }: Member, { place, id }: Member) {
@@ -118,7 +120,7 @@ export function otherLinkFindings(members: readonly Member[]): Finding[] {
       members.some(
         (other) =>
           isSame(whoOf(other), peer) &&
-          (typeof other.said === 'string' ? isUnreachable(other) : talk(peer, whoOf(member))),
+          (typeof other.said === 'string' ? isUnreachable(other) : exchangeMessages(peer, whoOf(member))),
       );
     const peers = ROLES.flatMap((role) =>
       linksTo(role, said).flatMap((link) => (isHeard(said, link) ? [] : { role, id: link.id })),

@@ -19,19 +19,19 @@ type Judgment = readonly [canDecide: boolean | null, verdict: Verdict];
 
 /** Returns the verdict. `notFound` has the error for each role whose DNS name gave no member. */
 export function judge(members: readonly Member[], voters: Voters, notFound: ReadonlyMap<RoleName, Error>): Judgment {
-  const basis = basisOf(members, voters);
+  const basis = checkPreconditions(members, voters);
   if (basis !== undefined) return basis;
-  const judgment = choosing(members, voters) ?? electing(members, voters) ?? serving(members, voters);
+  const judgment = checkPhase2(members, voters) ?? checkPhase1(members, voters) ?? checkServing(members, voters);
   const [canDecide, { code }] = judgment;
   const lacking = code === 'no-proposer' ? 'proposer' : code === 'no-learner' ? 'learner' : undefined;
   if (lacking !== undefined && isAnotherHeard(lacking, members)) return tooFewAsked(lacking);
   // Acceptors whose state is unknown were counted as voters, so a positive verdict could be wrong.
   if (canDecide !== false && unknownAcceptors(members).length > 0) return tooFewAsked('acceptor');
-  return (canDecide === true ? lookedForInVain(members, notFound) : undefined) ?? judgment;
+  return (canDecide === true ? checkDnsResults(members, notFound) : undefined) ?? judgment;
 }
 
 /** Checks the preconditions of a verdict: members have responded, and agree on the cluster id and the quorum system. */
-function basisOf(members: readonly Member[], voters: Voters): Judgment | undefined {
+function checkPreconditions(members: readonly Member[], voters: Voters): Judgment | undefined {
   const pending = members.filter(({ isPending }) => isPending).map(whoOf);
   if (pending.length > 0) return [null, { code: 'pending', members: pending }];
   if (members.every(({ said }) => typeof said === 'string'))
@@ -47,7 +47,7 @@ function basisOf(members: readonly Member[], voters: Voters): Judgment | undefin
 }
 
 /** Checks phase 2: some proposer must reach a quorum of acceptors that have room for new votes. */
-function choosing(members: readonly Member[], voters: Voters): Judgment | undefined {
+function checkPhase2(members: readonly Member[], voters: Voters): Judgment | undefined {
   const { up, full, proposers } = voters;
   const isCutOff = proposers.length > 0 && connected(voters).length === 0;
   const areAll = areAllProposersAsked(members);
@@ -62,7 +62,7 @@ function choosing(members: readonly Member[], voters: Voters): Judgment | undefi
 /**
  * Checks phase 1. With flexible quorums, logs that have a leader may keep working while no new leader can be elected.
  */
-function electing(members: readonly Member[], voters: Voters): Judgment | undefined {
+function checkPhase1(members: readonly Member[], voters: Voters): Judgment | undefined {
   const isReached = !areAllProposersAsked(members) || voters.proposers.some(({ reached }) => voters.canElect(reached));
   if (voters.canElect(voters.up) && isReached) return undefined;
   if (answering('proposer', members).every(({ said }) => said.status.led === 0)) return [false, { code: 'no-leaders' }];
@@ -73,7 +73,7 @@ function electing(members: readonly Member[], voters: Voters): Judgment | undefi
 }
 
 /** Checks proposers, learners and individual logs, given that enough acceptors can vote. */
-function serving(members: readonly Member[], voters: Voters): Judgment {
+function checkServing(members: readonly Member[], voters: Voters): Judgment {
   const areAll = areAllProposersAsked(members);
   // Heartbeats may get through while votes do not. A proposer detects that with its probe proposals.
   if (noneIs('proposer', members, (said) => !failsCheck(said, 'acceptors')))
@@ -151,7 +151,7 @@ function mayAnotherLearnerRun(members: readonly Member[]): boolean {
  * Reports a role whose DNS lookup found nothing and that no other member knows of. Otherwise it would look as if that
  * role had simply not been polled.
  */
-function lookedForInVain(members: readonly Member[], notFound: ReadonlyMap<RoleName, Error>): Judgment | undefined {
+function checkDnsResults(members: readonly Member[], notFound: ReadonlyMap<RoleName, Error>): Judgment | undefined {
   for (const role of ['proposer', 'learner'] as const) {
     const failure = notFound.get(role);
     if (failure === undefined || ofRole(role, members).length > 0) continue;

@@ -11,7 +11,7 @@ import { answering } from '../member.ts';
 import type { Member } from '../member.ts';
 import { bytesText } from '../text.ts';
 
-export type StoresSaid = Pick<LearnerServiceStatusResponse, 'stores' | 'group' | 'members'>;
+export type StoresReport = Pick<LearnerServiceStatusResponse, 'stores' | 'group' | 'members'>;
 
 /** The nullable figures are null until a reachable learner has loaded the store. */
 export interface StoreRow {
@@ -37,7 +37,7 @@ export interface StoreRow {
  * Returns the rows in order of store number. Learners may disagree briefly, so a store's group is taken from the
  * learner with the newest list of members.
  */
-export function storeRows(learners: readonly StoresSaid[]): StoreRow[] {
+export function storeRows(learners: readonly StoresReport[]): StoreRow[] {
   const newestFirst = learners.toSorted((a, b) => (b.members?.number ?? 0) - (a.members?.number ?? 0));
   const listed = newestFirst[0]?.members?.members.filter(({ role }) => role === Role.ROLE_LEARNER) ?? [];
   const reports = newestFirst.flatMap((said) => said.stores.map((store) => ({ ...store, at: groupOf(said) })));

@@ -12,7 +12,7 @@ import type { StoreAddress } from '../../wire/gen/synod/v1/learner_service.ts';
 import { DEFAULT_TIMING } from '../../base/timing.ts';
 import { ask, untilInterrupted } from '../reach.ts';
 import type { Reach } from '../reach.ts';
-import type { StoresSaid } from './rows.ts';
+import type { StoresReport } from './rows.ts';
 
 export interface Listed {
   readonly stores: readonly StoreEntry[];
@@ -20,7 +20,7 @@ export interface Listed {
 }
 
 /** What one learner reports about its stores. */
-export interface Learner extends StoresSaid {
+export interface Learner extends StoresReport {
   readonly address: string;
   readonly id: number;
   /** The logs that this learner has stopped. */
@@ -82,7 +82,7 @@ function isOtherId(cluster: string, header: Header | undefined): boolean {
 }
 
 /** Whether the learner reports that the store belongs to a group other than its own. */
-function isElsewhere(said: StoresSaid, store: StoreEntry): boolean {
+function isElsewhere(said: StoresReport, store: StoreEntry): boolean {
   return said.stores.find(({ number }) => number === store.number)?.groups.includes(groupOf(said)) === false;
 }
 

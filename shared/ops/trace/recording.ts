@@ -107,7 +107,7 @@ const member = z
 const ballot = z
   .string()
   .regex(/^(0|inherited|\d{1,15}\.p\d{1,9}\.[0-9a-f]{8}f?)$/, 'expected a ballot such as "3.p1.9f86d081"')
-  .transform(ballotOf);
+  .transform(parseBallot);
 const VALUE = { value: words.optional(), value_base64: words.optional() };
 
 // Unknown fields are ignored, because a later version may add some.
@@ -142,7 +142,7 @@ const EVENT = z.object({
 const REMARK = z.object({ wallMs: time, remark: words });
 const DROPPED = z.object({ dropped: whole });
 
-function ballotOf(text: string): Ballot {
+function parseBallot(text: string): Ballot {
   if (!text.includes('.')) return text === '0' ? BALLOT_ZERO : INHERITED;
   const [round = '', proposer = '', rest = ''] = text.split('.');
   return {

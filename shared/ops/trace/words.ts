@@ -218,7 +218,7 @@ export function stepName(step: StepKind): Text {
   return STEPS[step].name;
 }
 
-export function deedOf(step: StepKind, event: Traced): Text {
+export function describeStep(step: StepKind, event: Traced): Text {
   return STEPS[step].deed(event.ballot === undefined ? '' : formatBallot(event.ballot), event);
 }
 

@@ -6,7 +6,7 @@ import { afterAll, describe, expect, test } from '@jest/globals';
 import type { Io } from '../../../services/cli/io.ts';
 import { givenPassword } from '../../../services/cli/store/root-password.ts';
 import { givenValue } from '../../../services/cli/store/shown.ts';
-import { consoleSettings, optionsOf } from '../../../services/console/config.ts';
+import { consoleSettings, buildOptions } from '../../../services/console/config.ts';
 import { makeAuthority } from '../../../shared/ops/cert/authority.ts';
 import { certificatesIn } from '../../../shared/ops/cert/read.ts';
 import { readRecording, remarkLine } from '../../../shared/ops/trace/recording.ts';
@@ -23,7 +23,7 @@ function fileOf(bytes: Buffer): string {
 
 function tokenIn(file: string): unknown {
   const loaded = loadConfig(consoleSettings, { name: 'console', summary: '', argv: ['--token-file', file], env: {} });
-  return loaded.kind === 'config' && optionsOf(loaded, {}).token;
+  return loaded.kind === 'config' && buildOptions(loaded, {}).token;
 }
 
 const io = {} as Io;

@@ -3,7 +3,7 @@ import { expect, test } from '@jest/globals';
 import { expiryOf } from '../../../services/console/server/members/certificates.ts';
 import { previewOf } from '../../../services/console/server/members/change.ts';
 import { moveOf } from '../../../services/console/server/members/move.ts';
-import { memberIn, pictureOf, standingOf } from '../../../services/console/server/members/picture.ts';
+import { findMemberDetail, buildMembersView, standingOf } from '../../../services/console/server/members/picture.ts';
 import type { Survey } from '../../../services/console/server/members/picture.ts';
 import { lossesNow, quorumsOf } from '../../../services/console/server/members/quorums.ts';
 import type { Standing } from '../../../services/console/server/members/quorums.ts';
@@ -105,7 +105,7 @@ function learner(id: number, applied: Record<string, number>): Member {
 
 test('a learner lags as in the overview, also in a log that it has never heard of', () => {
   const all = [learner(1, { a: 50, b: 2_000 }), learner(2, { a: 10, b: 1_999 }), learner(3, { a: 50 })];
-  expect(pictureOf(lookAt(...all)).members.map(({ lag }) => [lag?.slots, lag?.log])).toEqual([
+  expect(buildMembersView(lookAt(...all)).members.map(({ lag }) => [lag?.slots, lag?.log])).toEqual([
     [0, ''],
     [41, 'a'],
     [2_000, 'b'],
@@ -128,7 +128,7 @@ function acceptor(id: number, hasRoom: boolean, quorumSetting = 'majority', sync
 
 test('a full journal shows in its row and in the quorums, and members that differ in their quorums give none', () => {
   const look = lookAt(acceptor(1, true), acceptor(2, false), { ...acceptor(3, true), said: 'down' });
-  const { members, remarks, verdict } = pictureOf(look);
+  const { members, remarks, verdict } = buildMembersView(look);
   expect(members.map(({ journal }) => journal?.health)).toEqual(['warn', 'bad', undefined]);
   expect(remarks.map(({ text }) => text.en)).toEqual([expect.stringMatching(/^Acceptor 1 has a nearly full journal/)]);
   expect(verdict).toMatchObject({ health: 'bad', title: look.overview.verdict.title });
@@ -141,11 +141,11 @@ test('states and problems are those of the overview, and a slow disk shows its s
     ...acceptor(3, true),
     said: 'down',
   });
-  const { members, problems } = pictureOf(look);
+  const { members, problems } = buildMembersView(look);
   expect(members.map(({ state }) => state.health)).toEqual(['good', 'warn', 'bad']);
   expect(members.map(({ state }) => state.text)).toEqual(look.overview.members.map(({ word }) => word));
   expect(problems.shown.map(({ member }) => member?.id)).toEqual([3, 2]);
-  expect(memberIn(look, 'acceptor-2')).toMatchObject({ syncMs: 300, problems: [{ health: 'warn' }] });
+  expect(findMemberDetail(look, 'acceptor-2')).toMatchObject({ syncMs: 300, problems: [{ health: 'warn' }] });
 });
 
 test.each([
@@ -153,15 +153,15 @@ test.each([
   ['one that fails otherwise is (control)', false, 'acceptor 3 does not answer'],
 ])('%s', (_, deniesCaller, title) => {
   const look = lookAt(acceptor(1, true), acceptor(2, true), { ...acceptor(3, true), said: 'why', deniesCaller });
-  expect(pictureOf(look).problems.shown.map((problem) => problem.title.en)).toEqual([title]);
+  expect(buildMembersView(look).problems.shown.map((problem) => problem.title.en)).toEqual([title]);
 });
 
 test('a member has its problem on its own page, however many others come before it', () => {
   const down = [1, 2, 3, 4, 5, 6].map((id) => ({ ...learner(id, {}), said: 'down' }));
   const look = lookAt(...down, acceptor(1, true), acceptor(2, false), acceptor(3, true));
-  expect(memberIn(look, 'acceptor-2')?.problems).toHaveLength(1);
+  expect(findMemberDetail(look, 'acceptor-2')?.problems).toHaveLength(1);
   expect(standingOf(look)).toMatchObject({ out: [], full: [2] });
-  const { shown, total } = pictureOf(look).problems;
+  const { shown, total } = buildMembersView(look).problems;
   expect([shown.length, total]).toEqual([6, 7]);
 });
 
@@ -187,7 +187,9 @@ test('acceptors that answer the console, and that no proposer reaches, are out',
 });
 
 test('the headline is that of the overview, also where the quorums are whole', () => {
-  const { verdict, quorums } = pictureOf(lookAt(...[1, 2, 3].map((id) => acceptor(id, true, 'majority', 300_000))));
+  const { verdict, quorums } = buildMembersView(
+    lookAt(...[1, 2, 3].map((id) => acceptor(id, true, 'majority', 300_000))),
+  );
   expect([verdict.title.en, quorums?.verdict.health]).toEqual([
     'Clients can read and write, but there are 3 problems',
     'good',
@@ -198,7 +200,7 @@ test('the history of the configuration is told in both languages', () => {
   const first = firstOf([1, 2, 3]);
   const present = nextOf(first, [1, 2, 4]);
   const view = { history: [first, present], present, standings: [], proposed: undefined };
-  expect(pictureOf({ ...lookAt(), view }).history[0]?.change).toEqual({
+  expect(buildMembersView({ ...lookAt(), view }).history[0]?.change).toEqual({
     en: 'add 4, remove 3',
     zh: '添加接受者 4，移除接受者 3',
   });
@@ -231,22 +233,22 @@ test('the preview of a change counts those out that answer, and that no proposer
 
 test('a learner does not lag in a log that has ended, and that a proposer still lists', () => {
   const lagWith = (applied: Record<string, number>): number | undefined =>
-    pictureOf(lookAt(learner(1, applied), proposer(1, 'a'))).members[0]?.lag?.slots;
+    buildMembersView(lookAt(learner(1, applied), proposer(1, 'a'))).members[0]?.lag?.slots;
   expect([lagWith({}), lagWith({ a: 1 })]).toEqual([0, 3]);
 });
 
 test('a spare under the id of a member has a page of its own', () => {
   const own = acceptor(1, true);
   const look = lookAt({ ...own, place: { ...own.place, address: 'new:1' }, standby: 'lost' }, own);
-  expect([memberIn(look, 'acceptor-1')?.standby, memberIn(look, 'acceptor-1', 'new:1')?.standby]).toEqual([
-    undefined,
-    'lost',
-  ]);
+  expect([
+    findMemberDetail(look, 'acceptor-1')?.standby,
+    findMemberDetail(look, 'acceptor-1', 'new:1')?.standby,
+  ]).toEqual([undefined, 'lost']);
 });
 
 test('a log that two proposers claim is counted once', () => {
   const logs = Array.from({ length: 9 }, (_, at) => `log-${at}`);
-  expect(pictureOf(lookAt(proposer(1, ...logs), proposer(2, 'log-0'))).leaders.total).toBe(9);
+  expect(buildMembersView(lookAt(proposer(1, ...logs), proposer(2, 'log-0'))).leaders.total).toBe(9);
 });
 
 test('the preview of a move says that a log has no leader only if all proposers answer', () => {
@@ -305,7 +307,7 @@ test.each([
     ...{ copied: 0, logs: 0, holdsPrevious: false, lacksSpace: false, trouble: '' },
   }));
   const view = { history: [first, present], present, standings, proposed: undefined };
-  expect(pictureOf({ ...lookAt(), view }).progress?.verdict.text.en).toContain(advice);
+  expect(buildMembersView({ ...lookAt(), view }).progress?.verdict.text.en).toContain(advice);
 });
 
 test.each([
@@ -319,7 +321,7 @@ test.each([
     ...{ copied: 0, logs: 0, holdsPrevious: false, lacksSpace: false, trouble: '' },
     ...{ memberList: 0, zone: '', unwanted: [] },
   }));
-  const picture = pictureOf({
+  const picture = buildMembersView({
     ...lookAt(),
     view: { history: [first, present], present, standings, proposed: undefined },
   });
@@ -331,6 +333,6 @@ test('a learner does not lag in a store of another group', () => {
   const other = learner(2, {});
   const { said } = other;
   if (typeof said !== 'string' && said.role === 'learner') said.status.group = 'blue';
-  const { members } = pictureOf(lookAt(learner(1, { [log]: 9 }), other, learner(3, {})));
+  const { members } = buildMembersView(lookAt(learner(1, { [log]: 9 }), other, learner(3, {})));
   expect(members.map(({ lag }) => lag?.slots)).toEqual([0, 0, 9]);
 });

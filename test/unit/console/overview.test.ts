@@ -4,7 +4,7 @@ import type { sendUnaryData } from '@grpc/grpc-js';
 import { expect, test } from '@jest/globals';
 import type { Overview } from '../../../services/console/api/overview.ts';
 import { rowOf } from '../../../services/console/server/members/rows.ts';
-import { Asker } from '../../../services/console/server/overview/asker.ts';
+import { StatusPoller } from '../../../services/console/server/overview/asker.ts';
 import { Live } from '../../../services/console/server/overview/live.ts';
 import { recordedOverview } from '../../../services/console/server/overview/recorded.ts';
 import type { Traced } from '../../../shared/client/trace-merge.ts';
@@ -456,7 +456,7 @@ test('the mark of the quorum follows the quorum system', () => {
 test('a member that hangs holds up no look, and is asked only once', async () => {
   const members = cluster({});
   const asked: string[] = [];
-  const asker = new Asker(({ address }) => {
+  const asker = new StatusPoller(({ address }) => {
     asked.push(address);
     if (address === 'a2') return new Promise(() => undefined);
     return Promise.resolve(members.find(({ place }) => place.address === address)!);

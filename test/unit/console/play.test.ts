@@ -3,15 +3,15 @@
  * Method: beats and overviews made by hand, and members whose answers are played.
  */
 import { afterEach, describe, expect, jest, test } from '@jest/globals';
-import type { Beat, Hurt } from '../../../services/console/api/play.ts';
+import type { ProbeSample, FaultSpec } from '../../../services/console/api/play.ts';
 import { Audience } from '../../../services/console/server/play.ts';
-import { Hurts } from '../../../services/console/server/play/hurts.ts';
-import { hintOf, outcomeOf, seatsOf, stepAfter } from '../../../services/console/server/play/task.ts';
-import type { Seats } from '../../../services/console/server/play/task.ts';
+import { FaultInjector } from '../../../services/console/server/play/hurts.ts';
+import { hintOf, outcomeOf, toTaskCluster, stepAfter } from '../../../services/console/server/play/task.ts';
+import type { TaskCluster } from '../../../services/console/server/play/task.ts';
 import { withHealing } from '../../../services/console/server/play/tour.ts';
-import { hurtOf, idOf, lineOfHurt } from '../../../services/console/server/play/words.ts';
+import { parseFaultId, formatFaultId, toFaultLine } from '../../../services/console/server/play/words.ts';
 import { lastKnown } from '../../../services/console/server/polled.ts';
-import type { Processes, Setting } from '../../../services/console/server/route.ts';
+import type { Processes, ConsoleContext } from '../../../services/console/server/route.ts';
 import { faults } from '../../../shared/client/faults.ts';
 import type { Fault } from '../../../shared/client/faults.ts';
 import { ClientError } from '../../../shared/client/index.ts';
@@ -24,7 +24,7 @@ import { verbatim } from '../../../shared/ops/language.ts';
 const acceptor = (id: number) => ({ role: 'acceptor', id }) as const;
 
 /** `away`: those that the overview does not count. `isolated`: those in the list of faults. */
-function seats(away: readonly number[], all = 3, isolated = away, needed = (all + 1) / 2): Seats {
+function seats(away: readonly number[], all = 3, isolated = away, needed = (all + 1) / 2): TaskCluster {
   const words = verbatim('');
   const members = Array.from({ length: all }, (_, at) => ({
     ...acceptor(at + 1),
@@ -35,19 +35,19 @@ function seats(away: readonly number[], all = 3, isolated = away, needed = (all 
   }));
   const voting = all - away.length;
   const health = voting >= needed ? 'good' : 'bad';
-  return seatsOf(
+  return toTaskCluster(
     {
       members,
       logs: { shown: [], total: 0 },
       quorum: { health, acceptors: all, voting, needed, words },
       verdict: { health, canDecide: voting >= needed, title: words, why: words },
     },
-    isolated.map((id) => lineOfHurt({ kind: 'isolate', member: acceptor(id) }, 1)),
+    isolated.map((id) => toFaultLine({ kind: 'isolate', member: acceptor(id) }, 1)),
   );
 }
 
-const chosen = (...voters: number[]): Beat => ({ atMs: 0, value: 7, slot: 9, voters, waitedMs: 3 });
-const STUCK: Beat = { ...chosen(1), slot: null };
+const chosen = (...voters: number[]): ProbeSample => ({ atMs: 0, value: 7, slot: 9, voters, waitedMs: 3 });
+const STUCK: ProbeSample = { ...chosen(1), slot: null };
 
 describe('the first task', () => {
   test('has its first step done only by a value that is chosen without an acceptor that is away', () => {
@@ -90,14 +90,14 @@ describe('the first task', () => {
   });
 
   test('does not blame the time to notice once the overview knows why the log is stuck', () => {
-    const { health, text: said } = outcomeOf(STUCK, { ...seats([3]), hindrance: verbatim('no leader') });
+    const { health, text: said } = outcomeOf(STUCK, { ...seats([3]), obstacle: verbatim('no leader') });
     expect([health, said.en]).toEqual(['bad', expect.stringContaining('stuck: no leader')]);
   });
 
   test('blames the lack of a quorum, not that of a leader, when two of three acceptors are cut off', () => {
-    const hindrance = verbatim('no leader');
-    expect(outcomeOf(STUCK, { ...seats([], 3, [2, 3]), hindrance }).health).toBe('warn');
-    expect(outcomeOf(STUCK, { ...seats([2, 3]), hindrance }).text.en).toBe(
+    const obstacle = verbatim('no leader');
+    expect(outcomeOf(STUCK, { ...seats([], 3, [2, 3]), obstacle }).health).toBe('warn');
+    expect(outcomeOf(STUCK, { ...seats([2, 3]), obstacle }).text.en).toBe(
       'Value 7 is stuck: 1 of 3 acceptors can vote, and it takes 2.',
     );
   });
@@ -127,7 +127,7 @@ describe('healing', () => {
   };
   const SILENT = new ClientError('DEADLINE_EXCEEDED', 'no answer', 'unknown', { silent: true });
   const REFUSED = new ClientError('UNAVAILABLE', 'refused', 'none', { unreachable: true });
-  const ISOLATE: Hurt = { kind: 'isolate', member: acceptor(1) };
+  const ISOLATE: FaultSpec = { kind: 'isolate', member: acceptor(1) };
 
   /** Two acceptors. Calls to the first fail with `first.error`, once that is set. */
   function played(processes?: Processes) {
@@ -139,15 +139,15 @@ describe('healing', () => {
       .spyOn(faults, 'list')
       .mockImplementation((address) => answer(address, { faults: [], messagesDropped: 0, messagesDelayed: 0 }));
     const heal = jest.spyOn(faults, 'heal').mockImplementation((address) => answer<Fault[]>(address, []));
-    const setting = { reach: () => Promise.resolve(reach), patienceMs: 1, processes } as unknown as Setting;
+    const context = { reach: () => Promise.resolve(reach), callTimeoutMs: 1, processes } as unknown as ConsoleContext;
     const said = { role: 'acceptor', status: { speaks: true, links: [] }, logs: [] } as unknown as Said;
-    const hurts = new Hurts(setting, async (place) => ({
+    const injector = new FaultInjector(context, async (place) => ({
       place,
       id: place.id,
       said: await answer(place.address, said).catch(() => 'silent'),
       ...(place.id === 1 && first.marks),
     }));
-    return { first, heal, hurts };
+    return { first, heal, injector };
   }
 
   afterEach(() => {
@@ -155,68 +155,73 @@ describe('healing', () => {
   });
 
   test('has an unknown outcome at an unreachable member, whose fault stays listed and is undone later', async () => {
-    const { first, heal, hurts } = played();
-    await hurts.make(ISOLATE);
+    const { first, heal, injector } = played();
+    await injector.inject(ISOLATE);
     first.error = SILENT;
-    await expect(hurts.heal()).rejects.toMatchObject({ outcome: 'unknown' });
-    await expect(hurts.heal([idOf(ISOLATE)])).rejects.toThrow('acceptor 1');
-    expect(await hurts.look()).toMatchObject({ faults: [{ id: idOf(ISOLATE) }], unreachable: [acceptor(1)] });
+    await expect(injector.heal()).rejects.toMatchObject({ outcome: 'unknown' });
+    await expect(injector.heal([formatFaultId(ISOLATE)])).rejects.toThrow('acceptor 1');
+    expect(await injector.look()).toMatchObject({
+      faults: [{ id: formatFaultId(ISOLATE) }],
+      unreachable: [acceptor(1)],
+    });
     first.error = undefined;
     heal.mockClear();
-    await hurts.undo();
-    expect(heal.mock.calls.map((call) => call.slice(0, 2))).toEqual([['one:1', [idOf(ISOLATE)]]]);
+    await injector.undo();
+    expect(heal.mock.calls.map((call) => call.slice(0, 2))).toEqual([['one:1', [formatFaultId(ISOLATE)]]]);
   });
 
   test('is done at a member that refuses the connection', async () => {
-    const { first, hurts } = played();
-    await hurts.make(ISOLATE);
+    const { first, injector } = played();
+    await injector.inject(ISOLATE);
     first.error = REFUSED;
-    expect(await hurts.look()).toMatchObject({ faults: [], unreachable: [] });
-    expect(await hurts.heal()).toBe(false);
+    expect(await injector.look()).toMatchObject({ faults: [], unreachable: [] });
+    expect(await injector.heal()).toBe(false);
   });
 
   test('is not switched off by an acceptor that has no faults at all', async () => {
-    const { hurts } = played();
+    const { injector } = played();
     const list = jest.spyOn(faults, 'list').mockRejectedValue(new ClientError('UNIMPLEMENTED', 'no method', 'none'));
-    expect(await hurts.look()).toMatchObject({ unwilling: [], unreachable: [] });
-    await expect(hurts.make(ISOLATE)).rejects.toThrow('acceptor 1 does not support faults');
+    expect(await injector.look()).toMatchObject({ disabled: [], unreachable: [] });
+    await expect(injector.inject(ISOLATE)).rejects.toThrow('acceptor 1 does not support faults');
     list.mockRejectedValue(new ClientError('FAILED_PRECONDITION', 'switched off', 'none'));
-    expect((await hurts.look()).unwilling).toHaveLength(2);
+    expect((await injector.look()).disabled).toHaveLength(2);
   });
 
   test('is refused with the words of a member that refuses the console', async () => {
-    const { first, hurts } = played();
+    const { first, injector } = played();
     first.marks = { said: 'this caller may not read', deniesCaller: true };
-    await expect(hurts.make(ISOLATE)).rejects.toThrow('this caller may not read');
+    await expect(injector.inject(ISOLATE)).rejects.toThrow('this caller may not read');
   });
 
   test('of everything reaches an acceptor that was removed', async () => {
-    const { first, heal, hurts } = played();
+    const { first, heal, injector } = played();
     first.marks = { standby: 'unlisted' };
-    await expect(hurts.make(ISOLATE)).rejects.toThrow('not a member');
-    await hurts.heal();
+    await expect(injector.inject(ISOLATE)).rejects.toThrow('not a member');
+    await injector.heal();
     expect(heal.mock.calls.map(([address]) => address)).toEqual(['one:1', 'two:1']);
   });
 
   test('at the stop of the console reaches a paused member, and starts no killed one', async () => {
     const hurt = new Map<number, 'kill' | 'pause'>();
-    const { heal, hurts } = played({
+    const { heal, injector } = played({
       signal: (_, id, what) => Promise.resolve(void hurt.set(id, what)),
       revive: (_, id) => Promise.resolve(void hurt.delete(id)),
-      hurt: () => Promise.resolve([...hurt].map(([id, what]) => ({ ...acceptor(id), what }))),
+      listFaulted: () => Promise.resolve([...hurt].map(([id, what]) => ({ ...acceptor(id), what }))),
     });
-    await hurts.make(ISOLATE);
-    await hurts.make({ kind: 'pause', member: acceptor(1) });
-    await hurts.make({ kind: 'kill', member: acceptor(2) });
-    await hurts.undo(true);
-    expect(heal.mock.calls.map((call) => call.slice(0, 2))).toEqual([['one:1', [idOf(ISOLATE)]]]);
+    await injector.inject(ISOLATE);
+    await injector.inject({ kind: 'pause', member: acceptor(1) });
+    await injector.inject({ kind: 'kill', member: acceptor(2) });
+    await injector.undo(true);
+    expect(heal.mock.calls.map((call) => call.slice(0, 2))).toEqual([['one:1', [formatFaultId(ISOLATE)]]]);
     expect([...hurt]).toEqual([[2, 'kill']]);
   });
 
   test('is not reported for what was never in force, and no link is cut to a stranger', async () => {
-    const { hurts } = played();
-    expect(await hurts.heal(['console.kill.acceptor-9'])).toBe(false);
-    await expect(hurts.make({ kind: 'cut', member: acceptor(1), to: acceptor(9) })).rejects.toThrow('not a member');
+    const { injector } = played();
+    expect(await injector.heal(['console.kill.acceptor-9'])).toBe(false);
+    await expect(injector.inject({ kind: 'cut', member: acceptor(1), to: acceptor(9) })).rejects.toThrow(
+      'not a member',
+    );
   });
 
   test.each([
@@ -245,13 +250,13 @@ test('a look that hangs holds up nobody while the last one is recent', async () 
 
 test('the id of a fault says what it is, and the id of another fault says nothing', () => {
   const member = { role: 'acceptor', id: 2 } as const;
-  const hurts: Hurt[] = [
+  const specs: FaultSpec[] = [
     { kind: 'isolate', member },
     { kind: 'one-way', member, to: { role: 'proposer', id: 1 } },
   ];
-  expect(hurts.map(idOf).map(hurtOf)).toEqual(hurts);
+  expect(specs.map(formatFaultId).map(parseFaultId)).toEqual(specs);
   for (const id of ['demo-3f', 'console.cut.acceptor-2', 'console.kill.nobody-1', 'x.isolate.acceptor-2'])
-    expect(hurtOf(id)).toBeNull();
+    expect(parseFaultId(id)).toBeNull();
 });
 
 test('an audience is gone only when its last page has been away for the grace', async () => {

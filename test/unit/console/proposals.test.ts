@@ -6,13 +6,13 @@ import { afterAll, expect, jest, test } from '@jest/globals';
 import type { Filter, Listing, Proposal } from '../../../services/console/api/proposals.ts';
 import { placeSteps } from '../../../services/console/page/proposals/layout.ts';
 import { lister, pageOf } from '../../../services/console/server/proposals/listing.ts';
-import { remembered } from '../../../services/console/server/proposals/live.ts';
+import { mergeSteps } from '../../../services/console/server/proposals/live.ts';
 import { Names } from '../../../services/console/server/proposals/names.ts';
 import { recordedSource } from '../../../services/console/server/proposals/recorded.ts';
 import type { Source } from '../../../services/console/server/proposals/source.ts';
 import { join as joinSteps } from '../../../services/console/server/proposals/stories.ts';
-import type { Seen } from '../../../services/console/server/proposals/stories.ts';
-import type { Setting } from '../../../services/console/server/route.ts';
+import type { ReportedStep } from '../../../services/console/server/proposals/stories.ts';
+import type { ConsoleContext } from '../../../services/console/server/route.ts';
 import type { Traced } from '../../../shared/client/trace.ts';
 import { droppedLine, jsonLine, readLine, readRecording, remarkLine } from '../../../shared/ops/trace/recording.ts';
 import { writeTraceEvent } from '../../../shared/wire/codec/trace.ts';
@@ -57,24 +57,24 @@ function eventsOf(drafts: readonly Draft[], skews: Readonly<Record<string, numbe
 }
 
 /** As for a recording, it asks nobody. */
-const names = new Names({ recording: {} } as Setting, new AbortController().signal);
+const names = new Names({ recording: {} } as ConsoleContext, new AbortController().signal);
 
 function recorded(drafts: readonly Draft[], skews?: Record<string, number>): Source {
   return recordedSource({ events: eventsOf(drafts, skews), remarks: [], dropped: 0, skipped: 0 });
 }
 
 /** Here the time of a draft is the end of a step, and its fields may say how long that took. */
-function stepsOf(drafts: readonly Draft[]): Seen[] {
+function stepsOf(drafts: readonly Draft[]): ReportedStep[] {
   return eventsOf(drafts).map((event, at) => {
-    const { ms = 0, revision = 0, revisions = 0 } = (drafts[at]?.[3] ?? {}) as Partial<Seen>;
+    const { ms = 0, revision = 0, revisions = 0 } = (drafts[at]?.[3] ?? {}) as Partial<ReportedStep>;
     return { ...event, ms, revision, revisions };
   });
 }
 
-function remembering(steps: readonly Seen[], waiting: readonly Seen[] = []): Source {
+function remembering(steps: readonly ReportedStep[], waiting: readonly ReportedStep[] = []): Source {
   const coverage = { health: 'good', told: { en: '', zh: '' } } as const;
   const look = Promise.resolve({ ...joinSteps(steps, waiting), members: [], coverage, remarks: [] });
-  return { isLive: true, look: () => look, keep: () => undefined };
+  return { isLive: true, poll: () => look, keep: () => undefined };
 }
 
 /** The steps of a command of the store, which begins at 1 s × its slot. Each of its parts takes 1 ms, unless `parts` says otherwise. */
@@ -347,11 +347,11 @@ test('the console holds what a member remembers, on its own clock, and nothing f
   };
   const witness = { role: 'learner', id: 1, isAnswering: false, sinceMs: 0 } as const;
   const none = { witness, start: 0, originMs: 0, steps: [], waiting: [] };
-  const first = remembered(none, { ...base, first: 1, steps: wire.slice(0, 3) }, 1_008, 1_010);
+  const first = mergeSteps(none, { ...base, first: 1, steps: wire.slice(0, 3) }, 1_008, 1_010);
   expect(first.steps.map(({ wallMs }) => wallMs)).toEqual([1_001, 1_002, 1_003]);
-  const second = remembered(first, { ...base, first: 3, lasting: [1], steps: wire.slice(3) }, 1_008, 1_010);
+  const second = mergeSteps(first, { ...base, first: 3, lasting: [1], steps: wire.slice(3) }, 1_008, 1_010);
   expect([second.steps.map(({ sequence }) => sequence), second.witness.sinceMs]).toEqual([[1, 3, 4], 1_003]);
-  expect(remembered(second, { ...base, start: 8, first: 1 }, 1_008, 1_010).steps).toEqual([]);
+  expect(mergeSteps(second, { ...base, start: 8, first: 1 }, 1_008, 1_010).steps).toEqual([]);
 });
 
 const folder = mkdtempSync(join(tmpdir(), 'synod-recording-'));

@@ -9,11 +9,11 @@ import { text } from 'node:stream/consumers';
 import { afterAll, afterEach, describe, expect, test } from '@jest/globals';
 import { z } from 'zod';
 import { RIGHTS } from '../../../services/console/api/protocol.ts';
-import { consoleSettings, optionsOf } from '../../../services/console/config.ts';
+import { consoleSettings, buildOptions } from '../../../services/console/config.ts';
 import { LIMITS } from '../../../services/console/server/answer.ts';
 import { startConsole, allRoutes, recordingRoutes } from '../../../services/console/server/console.ts';
 import type { ConsoleOptions, RunningConsole } from '../../../services/console/server/console.ts';
-import type { AnyRoute, Call, Setting } from '../../../services/console/server/route.ts';
+import type { AnyRoute, Call, ConsoleContext } from '../../../services/console/server/route.ts';
 import { SynodError } from '../../../shared/base/errors.ts';
 import { loadConfig } from '../../../shared/process/config/load.ts';
 import { createLogger } from '../../../shared/process/telemetry/logger.ts';
@@ -133,10 +133,10 @@ describe('the login', () => {
 
 describe('rights', () => {
   /** The table of the views, and an act for each right, so that no right is left untried. */
-  function table(setting: Setting): Record<string, AnyRoute> {
+  function table(context: ConsoleContext): Record<string, AnyRoute> {
     const own = RIGHTS.map((right): [string, AnyRoute] => [`test.${right}`, { kind: 'act', right, input, run: done }]);
     return {
-      ...allRoutes(setting, { version: '', source: 'cluster', name: { en: '', zh: '' }, rights: [] }),
+      ...allRoutes(context, { version: '', source: 'cluster', name: { en: '', zh: '' }, rights: [] }),
       ...Object.fromEntries(own),
     };
   }
@@ -144,7 +144,7 @@ describe('rights', () => {
   test.each(RIGHTS)('every act that needs "%s" is refused without it, and to a visitor', async (right) => {
     let routes: Record<string, AnyRoute> = {};
     const without = await start({ rights: RIGHTS.filter((each) => each !== right), routes: table });
-    const withIt = await start({ rights: [right], routes: (setting) => (routes = table(setting)) });
+    const withIt = await start({ rights: [right], routes: (context) => (routes = table(context)) });
     const acts = Object.entries(routes).filter(([, route]) => route.kind === 'act' && route.right === right);
     expect(acts.length).toBeGreaterThan(0);
     for (const [name] of acts) {
@@ -161,9 +161,9 @@ describe('rights', () => {
 
   test('a recording has none, and refuses all that needs a cluster', async () => {
     let [all, kept, reach] = [[''], [''], done];
-    const routes = (setting: Setting): Record<string, AnyRoute> => {
+    const routes = (context: ConsoleContext): Record<string, AnyRoute> => {
       const session = { version: '', source: 'recording', name: { en: '', zh: '' }, rights: [] } as const;
-      [all, kept, reach] = [Object.keys(table(setting)), Object.keys(recordingRoutes(setting, session)), setting.reach];
+      [all, kept, reach] = [Object.keys(table(context)), Object.keys(recordingRoutes(context, session)), context.reach];
       return {};
     };
     await start({ recording, routes });
@@ -274,7 +274,7 @@ describe('bounds', () => {
       throw new SynodError('UNAVAILABLE', 'gone');
     });
     let body = '';
-    for await (const part of await open(await serving({ route }, { limits: { beatMs: 1 } }), 'api/route'))
+    for await (const part of await open(await serving({ route }, { limits: { keepaliveMs: 1 } }), 'api/route'))
       if ((body += String(part)).includes('{}')) heard.resolve(undefined);
     expect(body).toMatch(/^{"value":1}\n({}\n)+{"error":{"code":"UNAVAILABLE","message":"gone","outcome":"none"}}\n$/);
   });
@@ -324,7 +324,7 @@ describe('bounds', () => {
 
   test('a stop breaks feeds off, and waits until the views have undone their faults', async () => {
     let isUndone = false;
-    const routes = ({ stopping, onStop }: Setting): Record<string, AnyRoute> => {
+    const routes = ({ stopping, onStop }: ConsoleContext): Record<string, AnyRoute> => {
       onStop?.(() => Promise.reject(new Error('one that fails keeps no other from its work')));
       onStop?.(async () => (isUndone = await new Promise((resolve) => setImmediate(resolve, stopping.aborted))));
       const route = feed(async function* () {
@@ -340,12 +340,12 @@ describe('bounds', () => {
 });
 
 describe('settings', () => {
-  function optionsFor(line: string, variables: Record<string, string> = {}): ReturnType<typeof optionsOf> {
+  function optionsFor(line: string, variables: Record<string, string> = {}): ReturnType<typeof buildOptions> {
     // A path may have spaces.
-    const argv = line.split(/ (?=--)/).flatMap((setting) => setting.split(/(?<=^\S+) /));
+    const argv = line.split(/ (?=--)/).flatMap((context) => context.split(/(?<=^\S+) /));
     const loaded = loadConfig(consoleSettings, { name: 'console', summary: '', argv, env: variables });
     if (loaded.kind === 'help') throw new Error(loaded.text);
-    return optionsOf(loaded, variables);
+    return buildOptions(loaded, variables);
   }
 
   test('by default it is read-only, on loopback, at a port that follows the port base', () => {

@@ -6,8 +6,8 @@ import type { ServerUnaryCall, sendUnaryData } from '@grpc/grpc-js';
 import { expect, test } from '@jest/globals';
 import { splitAtInvisible } from '../../../services/console/api/characters.ts';
 import { DEFAULT_STORE } from '../../../services/console/api/store.ts';
-import type { Form, Lines, Search, Version } from '../../../services/console/api/store.ts';
-import type { Call, Setting } from '../../../services/console/server/route.ts';
+import type { Form, LockQueues, Search, Version } from '../../../services/console/api/store.ts';
+import type { Call, ConsoleContext } from '../../../services/console/server/route.ts';
 import { storeRoutes } from '../../../services/console/server/store.ts';
 import { keyBytes, keyText, previewOf } from '../../../services/console/server/store/bytes.ts';
 import { historyOf } from '../../../services/console/server/store/history.ts';
@@ -16,7 +16,7 @@ import { followLines, LeaseIds } from '../../../services/console/server/store/le
 import { FEEDS_MAX, OFFERED_MS, SharedClients } from '../../../services/console/server/store/sharing.ts';
 import { PAGE_ROWS, SEARCH_KEYS, listKeys, searchKeys } from '../../../services/console/server/store/tree.ts';
 import type { Seek } from '../../../services/console/server/store/tree.ts';
-import { valueOf, versionOf } from '../../../services/console/server/store/value.ts';
+import { parseDraft, formatVersion } from '../../../services/console/server/store/value.ts';
 import { ClientError } from '../../../shared/client/errors.ts';
 import { DEFAULT_STORE as FIRST_STORE } from '../../../shared/machine/stores.ts';
 import { KeyValue } from '../../../shared/wire/gen-store/etcd/kv.ts';
@@ -47,7 +47,7 @@ function storeWith(keys: readonly string[]): { seek: Seek; work: { counted: numb
 }
 
 function shown(value: string | Uint8Array, form?: Form): Version {
-  return versionOf({ ...KV, value: Buffer.from(value) }, form);
+  return formatVersion({ ...KV, value: Buffer.from(value) }, form);
 }
 
 test.each([
@@ -169,8 +169,8 @@ test('a store sees one connection for every 16 feeds that begin together', async
   };
   server.addService({ range: KVService.range, memberList: ClusterService.memberList }, { range, memberList });
   const port = await promisify(server.bindAsync.bind(server))('127.0.0.1:0', ServerCredentials.createInsecure());
-  const setting = { env: { SYNOD_ENDPOINT: `127.0.0.1:${port}` }, patienceMs: 60_000 } as unknown as Setting;
-  const route = storeRoutes(setting)['store.keys'];
+  const context = { env: { SYNOD_ENDPOINT: `127.0.0.1:${port}` }, patienceMs: 60_000 } as unknown as ConsoleContext;
+  const route = storeRoutes(context)['store.keys'];
   const wish = { store: DEFAULT_STORE, folder: '', find: '', from: '' };
   try {
     const feeds = Array.from({ length: 2 * FEEDS_MAX + 1 }, async () => {
@@ -211,7 +211,7 @@ test.each([
     new AbortController().signal,
     all as never,
   );
-  const { value } = (await feed[Symbol.asyncIterator]().next()) as { value: Lines };
+  const { value } = (await feed[Symbol.asyncIterator]().next()) as { value: LockQueues };
   expect(value.rows.map(({ length, places }) => [length, places.length])).toEqual([[9, shownPlaces]]);
 });
 
@@ -297,7 +297,7 @@ test.each([
 ])('%j is edited as %s, and a text field gives back every byte', (value, form) => {
   const draft = shown(value).draft!;
   const typed = draft.text.replaceAll(/\r\n?/g, '\n');
-  expect([draft.form, valueOf({ ...draft, text: typed }).toString()]).toEqual([form, value]);
+  expect([draft.form, parseDraft({ ...draft, text: typed }).toString()]).toEqual([form, value]);
 });
 
 /** From revision 2 on, `p` puts the key and `d` deletes it. */
@@ -331,12 +331,12 @@ test.each([
 
 test('a value with more than 50,000 arrays or objects is shown as text, because it would take long to parse', () => {
   const formOf = (arrays: number): string =>
-    versionOf({ ...KV, value: Buffer.from('['.repeat(arrays) + ']'.repeat(arrays)) }, undefined).form;
+    formatVersion({ ...KV, value: Buffer.from('['.repeat(arrays) + ']'.repeat(arrays)) }, undefined).form;
   expect([formOf(50_000), formOf(50_001)]).toEqual(['json', 'text']);
 });
 
 test('a value with more than 50,000 elements is shown as text', () => {
   const formOf = (length: number): string =>
-    versionOf({ ...KV, value: Buffer.from(JSON.stringify(new Array<number>(length).fill(1))) }, undefined).form;
+    formatVersion({ ...KV, value: Buffer.from(JSON.stringify(new Array<number>(length).fill(1))) }, undefined).form;
   expect([formOf(50_000), formOf(50_001)]).toEqual(['json', 'text']);
 });

@@ -6,13 +6,13 @@
 import type { ComponentChildren, VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import { VERBS } from '../../api/members.ts';
-import type { ChangePreview, ChangeWish, Members, MoveWish, Preview, Side, Verb } from '../../api/members.ts';
+import type { ChangePreview, ChangeRequest, Members, MoveRequest, Preview, Side, Verb } from '../../api/members.ts';
 import { useAddress } from '../address.ts';
-import { said, t } from '../language.ts';
+import { inUserLanguage, t } from '../language.ts';
 import { Confirm } from '../parts/act.tsx';
 import { Failed } from '../parts/card.tsx';
-import { Says } from '../parts/state.tsx';
-import { failureOf, request } from '../requests.ts';
+import { AssessmentState } from '../parts/state.tsx';
+import { toFailure, request } from '../requests.ts';
 import type { Loaded } from '../requests.ts';
 import { ChangeNotice } from './configuration.tsx';
 import { Table, verbName } from './parts.tsx';
@@ -35,26 +35,29 @@ export function Acts({ cluster }: { readonly cluster: Members }): VNode | null {
  * Fetches the preview of a request on demand, and hides it when the request changes. It is never refreshed
  * automatically, so the user confirms exactly what they have read.
  */
-function usePreview<Wish, Value>(wish: Wish | undefined, previewOf: (wish: Wish) => Promise<Value>): Previewing<Value> {
-  const key = JSON.stringify([wish]);
+function usePreview<Input, Value>(
+  input: Input | undefined,
+  previewOf: (input: Input) => Promise<Value>,
+): Previewing<Value> {
+  const key = JSON.stringify([input]);
   const [last, setLast] = useState<Loaded<Value> & { key: string }>();
   const loaded = last?.key === key ? last : undefined;
   const isAsking = loaded !== undefined && loaded.value === undefined && loaded.failure === undefined;
   const ask = (): void => {
-    if (wish === undefined || isAsking) return;
+    if (input === undefined || isAsking) return;
     const asking = { key };
     const end = (answer: Loaded<Value>): void => setLast((now) => (now === asking ? { key, ...answer } : now));
     setLast(asking);
-    previewOf(wish).then(
+    previewOf(input).then(
       (value) => end({ value }),
-      (error: unknown) => end({ failure: failureOf(error) }),
+      (error: unknown) => end({ failure: toFailure(error) }),
     );
   };
-  return { value: loaded?.value, failure: loaded?.failure, isWished: wish !== undefined, isAsking, ask };
+  return { value: loaded?.value, failure: loaded?.failure, isComplete: input !== undefined, isAsking, ask };
 }
 
 interface Previewing<Value> extends Loaded<Value> {
-  readonly isWished: boolean;
+  readonly isComplete: boolean;
   readonly isAsking: boolean;
   readonly ask: () => void;
 }
@@ -71,9 +74,9 @@ function ChangeDialog({ verb, cluster, onMade }: ChangeProps): VNode {
   const [typed, setTyped] = useState('');
   const hasAddress = verb === 'add' || verb === 'replace';
   const address = typed === '' ? undefined : typed;
-  const given: ChangeWish = verb === 'quorum' ? { verb, quorum } : { verb, id: Number(id), address, quorum };
-  const wish = (verb === 'quorum' ? quorum : id) === undefined ? undefined : given;
-  const preview = usePreview(wish, (wished) => request('members.preview', wished));
+  const given: ChangeRequest = verb === 'quorum' ? { verb, quorum } : { verb, id: Number(id), address, quorum };
+  const input = (verb === 'quorum' ? quorum : id) === undefined ? undefined : given;
+  const preview = usePreview(input, (input) => request('members.preview', input));
   const { value } = preview;
   const standbys = cluster.members.filter((row) => row.standby !== undefined && String(row.id) === id);
   // Show the id only if it is a number, so that a crafted link cannot inject text into the dialog.
@@ -183,8 +186,8 @@ function Sides({ preview: { before, after } }: { readonly preview: ChangePreview
   const rows: readonly (readonly [string, (side: Side) => ComponentChildren])[] = [
     [t('Acceptors'), ({ acceptors }) => acceptors.join(', ')],
     [t('Quorums'), ({ quorum }) => <code>{quorum}</code>],
-    [t('Survives'), ({ survives }) => <Says told={survives} />],
-    [t('With those that can vote'), ({ survivesNow }) => <Says told={survivesNow} />],
+    [t('Survives'), ({ survives }) => <AssessmentState assessment={survives} />],
+    [t('With those that can vote'), ({ survivesNow }) => <AssessmentState assessment={survivesNow} />],
   ];
   const heads = [
     t('Configuration'),
@@ -214,10 +217,10 @@ function Sides({ preview: { before, after } }: { readonly preview: ChangePreview
 function MoveDialog({ cluster }: { readonly cluster: Members }): VNode {
   const { params, set } = useAddress();
   const { log = '', to } = params;
-  const given: MoveWish = { log, to: Number(to) };
+  const given: MoveRequest = { log, to: Number(to) };
   const store = cluster.leaders.shown.find((each) => each.log === log)?.store;
-  const preview = usePreview(log === '' || to === undefined ? undefined : given, (wish) =>
-    request('members.previewMove', wish),
+  const preview = usePreview(log === '' || to === undefined ? undefined : given, (input) =>
+    request('members.previewMove', input),
   );
   const { value } = preview;
   return (
@@ -240,7 +243,10 @@ function MoveDialog({ cluster }: { readonly cluster: Members }): VNode {
               {cluster.members
                 .filter(({ role }) => role === 'proposer')
                 .map(({ id, state }) => (
-                  <option key={id} value={String(id)}>{`${t('proposer')} ${id} · ${said(state.text)}`}</option>
+                  <option
+                    key={id}
+                    value={String(id)}
+                  >{`${t('proposer')} ${id} · ${inUserLanguage(state.text)}`}</option>
                 ))}
             </select>
           </label>
@@ -281,7 +287,7 @@ interface PreviewedProps {
 }
 
 function Previewed({ preview, more, children }: PreviewedProps): VNode {
-  const { value, failure, isWished, isAsking, ask } = preview;
+  const { value, failure, isComplete: isWished, isAsking, ask } = preview;
   const submit = (event: Event): void => {
     event.preventDefault();
     ask();
@@ -313,11 +319,11 @@ function Previewed({ preview, more, children }: PreviewedProps): VNode {
             <>
               <ul>
                 {value.changes.map((change) => (
-                  <li key={change.en}>{said(change)}</li>
+                  <li key={change.en}>{inUserLanguage(change)}</li>
                 ))}
               </ul>
               {value.risks.map((risk) => (
-                <Says key={risk.text.en} told={risk} />
+                <AssessmentState key={risk.text.en} assessment={risk} />
               ))}
               {more}
               <pre>{value.command}</pre>

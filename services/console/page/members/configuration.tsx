@@ -2,12 +2,12 @@
 import type { VNode } from 'preact';
 import type { ChangeProgress, Members, PastConfiguration } from '../../api/members.ts';
 import { useAddress } from '../address.ts';
-import { said, t } from '../language.ts';
+import { inUserLanguage, t } from '../language.ts';
 import { LogLink } from '../overview/log-link.tsx';
 import { ActButton } from '../parts/act.tsx';
 import { Card } from '../parts/card.tsx';
 import { Quote } from '../parts/quote.tsx';
-import { Says, Shape, State } from '../parts/state.tsx';
+import { AssessmentState, Shape, State } from '../parts/state.tsx';
 import { andMore } from '../units.ts';
 import { Bar, MemberLink, NONE, Table, dateText, firstLogs } from './parts.tsx';
 
@@ -52,7 +52,7 @@ function Past({ past: { number, acceptors, quorum, change, by, atMs } }: { reado
     <li value={number}>
       {t('acceptors')} <b>{acceptors.join(', ')}</b> · <code>{quorum}</code>
       <p class="hint">
-        {said(change)}
+        {inUserLanguage(change)}
         {number > 1 && (
           <>
             {' '}
@@ -95,7 +95,7 @@ export function ChangeNotice({ number, cluster: { history, progress }, onClose }
 }
 
 function Progress({ progress: { stage, verdict, members } }: { readonly progress: ChangeProgress }): VNode {
-  if (stage === 'unknown') return <Says told={verdict} />;
+  if (stage === 'unknown') return <AssessmentState assessment={verdict} />;
   const stages = [
     ['agreed', t('Agreed'), t('the successor is chosen')],
     ['closed', t('Closed'), t('the old one decides no more')],
@@ -114,12 +114,12 @@ function Progress({ progress: { stage, verdict, members } }: { readonly progress
           </li>
         ))}
       </ol>
-      <Says told={verdict} />
+      <AssessmentState assessment={verdict} />
       {members.map(({ id, verdict: doing, copied, logs, trouble }) => (
         <p key={id} class="row">
           <MemberLink role="acceptor" id={id} />
           {logs > 0 && <Bar part={copied} of={logs} />}
-          <Says told={doing} />
+          <AssessmentState assessment={doing} />
           <span class="hint">
             <Quote>{trouble}</Quote>
           </span>

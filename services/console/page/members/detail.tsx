@@ -3,10 +3,10 @@ import { Fragment } from 'preact';
 import type { ComponentChildren, VNode } from 'preact';
 import type { MemberDetail } from '../../api/members.ts';
 import { linkTo } from '../address.ts';
-import { said, t } from '../language.ts';
+import { inUserLanguage, t } from '../language.ts';
 import { Await, Card } from '../parts/card.tsx';
 import { Quote } from '../parts/quote.tsx';
-import { Says, State, roleName } from '../parts/state.tsx';
+import { AssessmentState, State, roleName } from '../parts/state.tsx';
 import { useFeed } from '../requests.ts';
 import { count, duration, size } from '../units.ts';
 import { Bar, Journal, MemberLink, Table, dateText, lagText, notesOf } from './parts.tsx';
@@ -35,13 +35,13 @@ function Member({ member }: { readonly member: MemberDetail }): VNode {
     <>
       <div class={`members-verdict ${state.health}`}>
         <p role="status">
-          <Says told={state} />
+          <AssessmentState assessment={state} />
         </p>
         {problems.map(({ key, title, detail }) => (
           <p key={key}>
-            <b>{said(title)}</b>
+            <b>{inUserLanguage(title)}</b>
             <br />
-            {said(detail)}
+            {inUserLanguage(detail)}
           </p>
         ))}
         {notesOf(member).map((note, at) => (
@@ -90,7 +90,7 @@ function factsOf(member: MemberDetail): (readonly [string, ComponentChildren])[]
       t('Valid until'),
       certificate && (
         <span class="row">
-          {dateText(certificate.untilMs)} <Says told={certificate.verdict} />
+          {dateText(certificate.untilMs)} <AssessmentState assessment={certificate.verdict} />
         </span>
       ),
     ],

@@ -4,12 +4,12 @@
  */
 import type { VNode } from 'preact';
 import type { Losses, Phase, Quorums, Seat } from '../../api/members.ts';
-import type { Health, Told } from '../../api/protocol.ts';
+import type { Health, Assessment } from '../../api/protocol.ts';
 import { useAddress } from '../address.ts';
-import { said, t } from '../language.ts';
+import { inUserLanguage, t } from '../language.ts';
 import { Card, Failed } from '../parts/card.tsx';
-import { Says, Shape, State } from '../parts/state.tsx';
-import { useKept, useQuery } from '../requests.ts';
+import { AssessmentState, Shape, State } from '../parts/state.tsx';
+import { useLastDefined, useQuery } from '../requests.ts';
 import { andMore } from '../units.ts';
 
 export function QuorumsCard({ now }: { readonly now: Quorums }): VNode {
@@ -19,7 +19,7 @@ export function QuorumsCard({ now }: { readonly now: Quorums }): VNode {
   const asked = useQuery('members.whatIf', lost.length === 0 ? null : { lost }, JSON.stringify(now));
   const picture = lost.length === 0 ? now : asked.value;
   // Keep showing the previous result, greyed out, until the new one arrives.
-  const { seats, columns, phases } = useKept(picture) ?? now;
+  const { seats, columns, phases } = useLastDefined(picture) ?? now;
   const stale = picture === undefined ? 'stale' : '';
   const toggle = (id: number): void =>
     set(
@@ -52,7 +52,9 @@ export function QuorumsCard({ now }: { readonly now: Quorums }): VNode {
               {lost.length === 0 ? t('What if? Tick acceptors to pretend that they are lost.') : t('No answer yet …')}
             </span>
           ) : (
-            <State health={asked.value.verdict.health}>{t('What if: ') + said(asked.value.verdict.text)}</State>
+            <State health={asked.value.verdict.health}>
+              {t('What if: ') + inUserLanguage(asked.value.verdict.text)}
+            </State>
           )}
         </p>
       </fieldset>
@@ -103,8 +105,8 @@ function PhaseRow({ phase: { phase, rule, verdict, quorums, more } }: { readonly
     <div class="members-line">
       <div>
         <h3>{title}</h3>
-        <span class="muted">{`${said(rule)} · ${term ?? ''}`}</span>
-        <Says told={verdict} />
+        <span class="muted">{`${inUserLanguage(rule)} · ${term ?? ''}`}</span>
+        <AssessmentState assessment={verdict} />
       </div>
       <ul class="members-sets">
         {quorums.map(({ ids, lacks }) => (
@@ -127,7 +129,13 @@ function More({ count }: { readonly count: number }): VNode | null {
   return count === 0 ? null : <li class="members-more">{andMore(count)}</li>;
 }
 
-export function LossesCard({ losses, verdict }: { readonly losses: readonly Losses[]; readonly verdict: Told }): VNode {
+export function LossesCard({
+  losses,
+  verdict,
+}: {
+  readonly losses: readonly Losses[];
+  readonly verdict: Assessment;
+}): VNode {
   const outcomes: Partial<Record<Health, string>> = {
     good: t('survived'),
     warn: t('only current leaders go on'),
@@ -135,7 +143,7 @@ export function LossesCard({ losses, verdict }: { readonly losses: readonly Loss
   };
   return (
     <Card title={t('Losses survived just now')} hint={t('Besides the acceptors that are out already.')}>
-      {losses.length > 0 && <Says told={verdict} />}
+      {losses.length > 0 && <AssessmentState assessment={verdict} />}
       {losses.length === 0 && (
         <p class="empty">{t('None: there is no quorum. Bring acceptors back with their disks.')}</p>
       )}
@@ -143,7 +151,7 @@ export function LossesCard({ losses, verdict }: { readonly losses: readonly Loss
         <div key={count} class="members-line">
           <div>
             <h3>{t('Losing {count} more', { count })}</h3>
-            <Says told={survived} />
+            <AssessmentState assessment={survived} />
           </div>
           <ul class="members-sets">
             {ways.map(({ ids, health }) => (

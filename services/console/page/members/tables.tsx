@@ -6,7 +6,7 @@ import { useAddress } from '../address.ts';
 import { t } from '../language.ts';
 import { ActButton } from '../parts/act.tsx';
 import { Card } from '../parts/card.tsx';
-import { Says } from '../parts/state.tsx';
+import { AssessmentState } from '../parts/state.tsx';
 import { count, duration, size } from '../units.ts';
 import { Journal, MemberLink, NONE, Table, firstLogs, lagText, notesOf, verbName } from './parts.tsx';
 
@@ -83,10 +83,10 @@ function Rows({ label, rows, hasTls, first, last }: RowsProps): VNode {
   if (rows.length === 0) return <p class="empty">{t('The console knows of none. Name them in SYNOD_ENDPOINTS.')}</p>;
   const tls: Column = [
     t('Certificate'),
-    ({ certificate }) => (certificate === undefined ? NONE : <Says told={certificate.verdict} />),
+    ({ certificate }) => (certificate === undefined ? NONE : <AssessmentState assessment={certificate.verdict} />),
   ];
   const columns: readonly Column[] = [
-    [t('State'), ({ state }) => <Says told={state} />],
+    [t('State'), ({ state }) => <AssessmentState assessment={state} />],
     first,
     [t('Address'), ({ address }) => <code title={address}>{address}</code>],
     [

@@ -3,9 +3,9 @@ import type { VNode } from 'preact';
 import type { Members } from '../../api/members.ts';
 import { keyOf } from '../../api/overview.ts';
 import { linkTo, useAddress } from '../address.ts';
-import { said, t } from '../language.ts';
+import { inUserLanguage, t } from '../language.ts';
 import { Await } from '../parts/card.tsx';
-import { Says, State } from '../parts/state.tsx';
+import { AssessmentState, State } from '../parts/state.tsx';
 import { useFeed } from '../requests.ts';
 import { andMore } from '../units.ts';
 import { Acts } from './acts.tsx';
@@ -36,21 +36,21 @@ function Cluster({ cluster }: { readonly cluster: Members }): VNode {
     <>
       <div class={`members-verdict ${verdict.health}`}>
         <p role="status">
-          <State health={verdict.health}>{said(verdict.title)}</State>
+          <State health={verdict.health}>{inUserLanguage(verdict.title)}</State>
         </p>
         <p class="members-problems">
           {problems.total === 0 && verdict.health !== 'unknown' && t('No problems found.')}
           {problems.shown.map(({ key, health, member, title }) => (
             <State key={key} health={health}>
               <a href={member === undefined ? linkTo('overview') : linkTo('members', { member: keyOf(member) })}>
-                {said(title)}
+                {inUserLanguage(title)}
               </a>
             </State>
           ))}
           {more > 0 && <span>{andMore(more)}</span>}
         </p>
         {remarks.map((remark, at) => (
-          <Says key={at} told={remark} />
+          <AssessmentState key={at} assessment={remark} />
         ))}
       </div>
       <div class="members-top">

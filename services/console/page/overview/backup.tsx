@@ -1,7 +1,7 @@
 /** How old the backup is, what is wrong with it, and what can be restored from it. */
 import type { VNode } from 'preact';
 import type { Backup as Shown, Overview } from '../../api/overview.ts';
-import { said, t } from '../language.ts';
+import { inUserLanguage, t } from '../language.ts';
 import { State } from '../parts/state.tsx';
 import { duration, moment, size } from '../units.ts';
 
@@ -25,7 +25,7 @@ export function Backup({
     <div class="ov-backup">
       {spans.total > 0 && (health === 'good' ? <State health={health}>{newest}</State> : <p>{newest}</p>)}
       {problems.map(({ title, quote, isWarning }) => {
-        const words = `${said(title)} ${quote}`;
+        const words = `${inUserLanguage(title)} ${quote}`;
         return isWarning ? (
           <State key={title.en} health="warn">
             {words}

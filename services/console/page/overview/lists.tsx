@@ -1,7 +1,7 @@
 /** The overview's lists of logs with their leaders, and of waiting proposals and slots. */
 import type { VNode } from 'preact';
-import type { Overview, Some } from '../../api/overview.ts';
-import { said, t } from '../language.ts';
+import type { Overview, ListHead } from '../../api/overview.ts';
+import { inUserLanguage, t } from '../language.ts';
 import { Scroll } from '../parts/card.tsx';
 import { Quote } from '../parts/quote.tsx';
 import { MemberName, State } from '../parts/state.tsx';
@@ -9,7 +9,7 @@ import { andMore, count } from '../units.ts';
 import { LogLink } from './log-link.tsx';
 import { Lasting } from './verdict.tsx';
 
-function More({ of: { shown, total } }: { readonly of: Some<unknown> }): VNode | null {
+function More({ of: { shown, total } }: { readonly of: ListHead<unknown> }): VNode | null {
   if (total <= shown.length) return null;
   return <p class="hint">{andMore(total - shown.length) + t(': see synodctl logs')}</p>;
 }
@@ -46,9 +46,9 @@ export function Logs({ overview: { logs, verdict, quorum, span } }: { readonly o
               <td>
                 {leader !== null && <MemberName role="proposer" id={leader} />}{' '}
                 {health === 'bad' || health === 'warn' ? (
-                  <State health={health}>{said(note)}</State>
+                  <State health={health}>{inUserLanguage(note)}</State>
                 ) : (
-                  <span class="hint">{said(note)}</span>
+                  <span class="hint">{inUserLanguage(note)}</span>
                 )}
               </td>
               <td class="mono muted">{ballot ?? '–'}</td>
@@ -70,7 +70,7 @@ export function Waits({ overview: { waits, atMs } }: { readonly overview: Pick<O
         {waits.shown.map((wait) => (
           <li key={wait.key}>
             <span>
-              <MemberName role={wait.member.role} id={wait.member.id} /> · {said(wait.what)}
+              <MemberName role={wait.member.role} id={wait.member.id} /> · {inUserLanguage(wait.what)}
               {wait.log !== undefined && (
                 <>
                   {' · '}
@@ -81,7 +81,7 @@ export function Waits({ overview: { waits, atMs } }: { readonly overview: Pick<O
             <Lasting since={wait} atMs={atMs} />
             <p>
               {t('Waiting for: ')}
-              {said(wait.forWhat)} <Quote>{wait.quote}</Quote>
+              {inUserLanguage(wait.forWhat)} <Quote>{wait.quote}</Quote>
             </p>
           </li>
         ))}

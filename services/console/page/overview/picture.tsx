@@ -4,7 +4,7 @@ import { keyOf } from '../../api/overview.ts';
 import type { MemberState, Overview, Quorum } from '../../api/overview.ts';
 import type { Role } from '../../api/protocol.ts';
 import { linkTo } from '../address.ts';
-import { said, t } from '../language.ts';
+import { inUserLanguage, t } from '../language.ts';
 import { MemberName, State } from '../parts/state.tsx';
 import { useSession } from '../session.ts';
 
@@ -47,9 +47,9 @@ function Tile({ member, tools }: { readonly member: MemberState; readonly tools:
   return (
     <li class={`ov-tile ${member.health}`} data-member={keyOf(member)}>
       {isLive ? <a href={linkTo('members', { member: keyOf(member) })}>{name}</a> : name}
-      <State health={member.health}>{said(member.word)}</State>
-      <span class="ov-fact" title={said(member.fact)}>
-        {said(member.fact)}
+      <State health={member.health}>{inUserLanguage(member.word)}</State>
+      <span class="ov-fact" title={inUserLanguage(member.fact)}>
+        {inUserLanguage(member.fact)}
       </span>
       {tools !== undefined && <div class="row">{tools(member)}</div>}
     </li>
@@ -70,7 +70,7 @@ function Votes({ quorum: { health, acceptors, voting, needed, words } }: { reado
           </span>
         ))}
       </div>
-      <State health={health}>{said(words)}</State>
+      <State health={health}>{inUserLanguage(words)}</State>
     </div>
   );
 }

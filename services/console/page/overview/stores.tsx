@@ -1,13 +1,13 @@
 /** The table of stores, with each store's group, size, request rates and problems. */
 import type { VNode } from 'preact';
-import type { Some, StoreLine } from '../../api/overview.ts';
+import type { ListHead, StoreLine } from '../../api/overview.ts';
 import { linkTo } from '../address.ts';
 import { t } from '../language.ts';
 import { Scroll } from '../parts/card.tsx';
 import { State } from '../parts/state.tsx';
 import { andMore, count, size } from '../units.ts';
 
-export function Stores({ stores: { shown, total } }: { readonly stores: Some<StoreLine> }): VNode {
+export function Stores({ stores: { shown, total } }: { readonly stores: ListHead<StoreLine> }): VNode {
   const numbers = [t('Keys'), t('Size / quota'), t('Writes/s'), t('Reads/s')];
   return (
     <Scroll label={t('Stores and their groups')}>

@@ -3,7 +3,7 @@ import type { VNode } from 'preact';
 import { keyOf } from '../../api/overview.ts';
 import type { Overview, Since, Trouble, Verdict } from '../../api/overview.ts';
 import { linkTo } from '../address.ts';
-import { said, t } from '../language.ts';
+import { inUserLanguage, t } from '../language.ts';
 import { Quote } from '../parts/quote.tsx';
 import { Shape, State } from '../parts/state.tsx';
 import { useSession } from '../session.ts';
@@ -15,8 +15,8 @@ export function VerdictBanner({ verdict }: { readonly verdict: Verdict }): VNode
     <div class={`ov-verdict ${verdict.health}`} role="status">
       <Shape health={verdict.health} />
       <div>
-        <h2>{said(verdict.title)}</h2>
-        <p>{said(verdict.why)}</p>
+        <h2>{inUserLanguage(verdict.title)}</h2>
+        <p>{inUserLanguage(verdict.why)}</p>
       </div>
     </div>
   );
@@ -48,10 +48,10 @@ export function Troubles({ overview }: { readonly overview: Pick<Overview, 'trou
     <ol class="ov-troubles">
       {shown.map((trouble) => (
         <li key={trouble.key} data-kind={trouble.kind}>
-          <State health={trouble.health}>{said(trouble.title)}</State>
+          <State health={trouble.health}>{inUserLanguage(trouble.title)}</State>
           <Lasting since={trouble} atMs={overview.atMs} />
           <p>
-            <Quote>{trouble.quote}</Quote> {said(trouble.detail)} <Onward trouble={trouble} />
+            <Quote>{trouble.quote}</Quote> {inUserLanguage(trouble.detail)} <Onward trouble={trouble} />
           </p>
         </li>
       ))}

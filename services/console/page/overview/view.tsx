@@ -5,7 +5,7 @@ import type { Overview } from '../../api/overview.ts';
 import { useAddress } from '../address.ts';
 import { t } from '../language.ts';
 import { Await, Card } from '../parts/card.tsx';
-import { useFeed, useKept } from '../requests.ts';
+import { useFeed, useLastDefined } from '../requests.ts';
 import { useSession } from '../session.ts';
 import { Backup } from './backup.tsx';
 import { Logs, Waits } from './lists.tsx';
@@ -27,7 +27,7 @@ export function OverviewView(): VNode {
     if (isAnswered) setAsked(at);
   }, [at, asked, isAnswered]);
   // While the slider moves, keep showing the previous moment until the next one arrives.
-  const kept = useKept(value);
+  const kept = useLastDefined(value);
   return (
     <>
       <h1 class="unseen">{t('Overview')}</h1>

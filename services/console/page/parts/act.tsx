@@ -2,7 +2,7 @@ import type { ComponentChildren, VNode } from 'preact';
 import { useId, useLayoutEffect, useRef, useState } from 'preact/hooks';
 import type { Failure, Right } from '../../api/protocol.ts';
 import { t } from '../language.ts';
-import { failureOf } from '../requests.ts';
+import { toFailure } from '../requests.ts';
 import { useSession } from '../session.ts';
 import { Failed } from './card.tsx';
 import { dismiss, notify } from './notice.tsx';
@@ -40,8 +40,8 @@ export function Confirm({ title, label, run, onClose, waiting, children }: Confi
       close();
     };
     run().then(done, (error: unknown) => {
-      if (dialog.current?.open !== true) return notify(title, failureOf(error));
-      setFailure(failureOf(error));
+      if (dialog.current?.open !== true) return notify(title, toFailure(error));
+      setFailure(toFailure(error));
       setIsBusy(false);
     });
   };

@@ -6,8 +6,8 @@ import type { VNode } from 'preact';
 import { useLayoutEffect, useState } from 'preact/hooks';
 import type { Failure } from '../../api/protocol.ts';
 import { t } from '../language.ts';
-import { failureOf } from '../requests.ts';
-import { onToken } from '../token.ts';
+import { toFailure } from '../requests.ts';
+import { onLoginChange } from '../token.ts';
 import { Failed } from './card.tsx';
 
 interface Notice {
@@ -28,7 +28,7 @@ function show(next: readonly Notice[]): void {
   redraw?.(next);
 }
 
-onToken(() => show([]));
+onLoginChange(() => show([]));
 
 export function notify(title: string, failure: Failure, isAct = true): void {
   show([...notices.filter((each) => each.title !== title), { title, failure, isAct }].slice(-NOTICES_MAX));
@@ -45,7 +45,7 @@ export function dismiss(title: string): void {
 export function attempt(title: string, act: Promise<unknown>): void {
   act.then(
     () => dismiss(title),
-    (error: unknown) => notify(title, failureOf(error)),
+    (error: unknown) => notify(title, toFailure(error)),
   );
 }
 

@@ -1,6 +1,6 @@
 import type { ComponentChildren, VNode } from 'preact';
-import type { Health, Role, Told } from '../../api/protocol.ts';
-import { said, t } from '../language.ts';
+import type { Health, Role, Assessment } from '../../api/protocol.ts';
+import { inUserLanguage, t } from '../language.ts';
 import { Quote } from './quote.tsx';
 
 const SHAPES: Readonly<Record<Health, string>> = {
@@ -32,10 +32,10 @@ export function State({ health, children }: { readonly health: Health; readonly 
   );
 }
 
-export function Says({ told: { health, text, quote } }: { readonly told: Told }): VNode {
+export function AssessmentState({ assessment: { health, text, quote } }: { readonly assessment: Assessment }): VNode {
   return (
     <State health={health}>
-      {said(text)}
+      {inUserLanguage(text)}
       {quote !== undefined && (
         <>
           {' '}

@@ -4,7 +4,7 @@
  */
 import type { VNode } from 'preact';
 import type { ChartRow, TourScene } from '../../api/play.ts';
-import { said, t } from '../language.ts';
+import { inUserLanguage, t } from '../language.ts';
 
 /** The lane width and the arrowhead size, in pixels. */
 const LANE = 30;
@@ -28,7 +28,7 @@ export function Chart({ lanes, scene }: { readonly lanes: readonly string[]; rea
             <Drawn lanes={lanes} row={row} />
             <code>
               <span class="unseen">{`${row.from.join(', ')}${row.to.length > 0 ? ` ${t('to')} ${row.to.join(', ')}` : ''}: `}</span>
-              {said(row.text)}
+              {inUserLanguage(row.text)}
             </code>
           </li>
         ))}

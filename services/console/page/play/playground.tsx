@@ -6,10 +6,10 @@ import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import { keyOf } from '../../api/overview.ts';
 import type { Who } from '../../api/overview.ts';
-import { FAULT_MINUTES, MEMBER_HURTS, PROBE_LOG, PROBE_SLOTS } from '../../api/play.ts';
-import type { FaultLine, Hurt, MemberHurt, Playground } from '../../api/play.ts';
+import { FAULT_MINUTES, MEMBER_FAULTS, PROBE_LOG, PROBE_SLOTS } from '../../api/play.ts';
+import type { FaultLine, FaultSpec, MemberFaultKind, Playground } from '../../api/play.ts';
 import { useAddress } from '../address.ts';
-import { said, t } from '../language.ts';
+import { inUserLanguage, t } from '../language.ts';
 import { Matrix } from '../overview/matrix.tsx';
 import { MembersPicture } from '../overview/picture.tsx';
 import { VerdictBanner } from '../overview/verdict.tsx';
@@ -17,7 +17,7 @@ import { ActButton, Confirm } from '../parts/act.tsx';
 import { Await, Card } from '../parts/card.tsx';
 import { attempt } from '../parts/notice.tsx';
 import { Quote } from '../parts/quote.tsx';
-import { Says, State, roleName } from '../parts/state.tsx';
+import { AssessmentState, State, roleName } from '../parts/state.tsx';
 import { request, useFeed } from '../requests.ts';
 import { useSession } from '../session.ts';
 import { andMore, clock, minutes } from '../units.ts';
@@ -30,9 +30,9 @@ import { RunningTour, Tours } from './tour.tsx';
  */
 let isArmed = false;
 
-interface Hands {
+interface FaultControls {
   readonly play: Playground;
-  readonly hurt: (hurt: Hurt) => void;
+  readonly inject: (spec: FaultSpec) => void;
   readonly heal: (id?: string) => void;
 }
 
@@ -41,19 +41,19 @@ export function PlaygroundView(): VNode {
   return (
     <>
       <h1>{t('Try to break it')}</h1>
-      <Await loaded={play}>{(value) => <Ground play={value} />}</Await>
+      <Await loaded={play}>{(value) => <PlaygroundBody play={value} />}</Await>
     </>
   );
 }
 
-function Ground({ play }: { readonly play: Playground }): VNode {
+function PlaygroundBody({ play }: { readonly play: Playground }): VNode {
   /** The action that is waiting for the user's confirmation. */
-  const [asked, setAsked] = useState<Hurt | 'start'>();
+  const [asked, setAsked] = useState<FaultSpec | 'start'>();
   const heal = (id?: string): void => attempt(t('Heal'), request('play.heal', { id }));
-  const hurt = (what: Hurt): void =>
+  const inject = (what: FaultSpec): void =>
     isArmed ? attempt(t('Inject a fault'), request('play.hurt', what)) : setAsked(what);
   const start = (): void => (isArmed ? attempt(t('Start'), request('play.start', {})) : setAsked('start'));
-  const hands = { play, hurt, heal };
+  const controls = { play, inject, heal };
   const tools = (
     <>
       <ActButton right="faults" class={play.isProbing ? '' : 'primary'} onClick={start}>
@@ -70,7 +70,7 @@ function Ground({ play }: { readonly play: Playground }): VNode {
     return (
       <>
         <p class="card" role="status">
-          <State health="unknown">{said(play.refusal)}</State>
+          <State health="unknown">{inUserLanguage(play.refusal)}</State>
         </p>
         {play.tour !== null && <RunningTour name={play.tour} />}
         <Tours version="refused" />
@@ -79,11 +79,11 @@ function Ground({ play }: { readonly play: Playground }): VNode {
   return (
     <>
       <Card title={t('Your first task: what is a quorum?')} tools={tools}>
-        <Task play={play} switchOf={(member) => <AcceptorSwitch hands={hands} member={member} />} />
+        <Task play={play} switchOf={(member) => <AcceptorSwitch controls={controls} member={member} />} />
       </Card>
-      <Cluster hands={hands} />
+      <Cluster controls={controls} />
       <div class="columns">
-        <Faults hands={hands} />
+        <Faults controls={controls} />
         <Story story={play.story} />
       </div>
       <Tours version={play.faults.length} />
@@ -93,13 +93,13 @@ function Ground({ play }: { readonly play: Playground }): VNode {
 }
 
 interface ArmProps {
-  readonly asked: Hurt | 'start';
+  readonly asked: FaultSpec | 'start';
   readonly isProbing: boolean;
   readonly onClose: () => void;
 }
 
 function Arm({ asked, isProbing, onClose }: ArmProps): VNode {
-  const name = said(useSession().name);
+  const name = inUserLanguage(useSession().name);
   const arm = async (): Promise<void> => {
     // Do not restart a running probe unless asked to, because another user may be in the middle of the task.
     if (!isProbing || asked === 'start') await request('play.start', {});
@@ -125,15 +125,15 @@ function Arm({ asked, isProbing, onClose }: ArmProps): VNode {
   );
 }
 
-function faultAt({ faults }: Playground, member: Who, kinds: readonly MemberHurt[]): FaultLine | undefined {
+function faultAt({ faults }: Playground, member: Who, kinds: readonly MemberFaultKind[]): FaultLine | undefined {
   return faults.find(({ hurt }) => kinds.some((kind) => kind === hurt?.kind && keyOf(hurt.member) === keyOf(member)));
 }
 
 function AcceptorSwitch({
-  hands: { play, hurt, heal },
+  controls: { play, inject, heal },
   member,
 }: {
-  readonly hands: Hands;
+  readonly controls: FaultControls;
   readonly member: Who;
 }): VNode {
   const fault = faultAt(play, member, ['isolate', 'pause', 'kill']);
@@ -142,21 +142,27 @@ function AcceptorSwitch({
     <ActButton
       right="faults"
       label={`${words} ${roleName(member.role)} ${member.id}`}
-      onClick={() => (fault === undefined ? hurt({ kind: 'isolate', member }) : heal(fault.id))}
+      onClick={() => (fault === undefined ? inject({ kind: 'isolate', member }) : heal(fault.id))}
     >
       {words}
     </ActButton>
   );
 }
 
-function MemberTools({ hands: { play, hurt, heal }, member }: { readonly hands: Hands; readonly member: Who }): VNode {
+function MemberTools({
+  controls: { play, inject, heal },
+  member,
+}: {
+  readonly controls: FaultControls;
+  readonly member: Who;
+}): VNode {
   const words = {
     isolate: t('Cut off'),
     delay: t('Delay'),
     pause: t('Pause'),
     kill: t('Kill'),
   };
-  const kinds = MEMBER_HURTS.filter((kind) => play.hasProcesses || kind === 'isolate' || kind === 'delay');
+  const kinds = MEMBER_FAULTS.filter((kind) => play.hasProcesses || kind === 'isolate' || kind === 'delay');
   return (
     <div class="pl-tools">
       {kinds.map((kind) => {
@@ -167,7 +173,7 @@ function MemberTools({ hands: { play, hurt, heal }, member }: { readonly hands: 
             type="button"
             aria-pressed={fault !== undefined}
             aria-label={`${words[kind]} ${roleName(member.role)} ${member.id}`}
-            onClick={() => (fault === undefined ? hurt({ kind, member }) : heal(fault.id))}
+            onClick={() => (fault === undefined ? inject({ kind, member }) : heal(fault.id))}
           >
             {words[kind]}
           </button>
@@ -177,17 +183,17 @@ function MemberTools({ hands: { play, hurt, heal }, member }: { readonly hands: 
   );
 }
 
-function Cluster({ hands }: { readonly hands: Hands }): VNode {
+function Cluster({ controls }: { readonly controls: FaultControls }): VNode {
   const { params, set } = useAddress();
-  const { play } = hands;
+  const { play } = controls;
   const { overview } = play;
   const kind = params['cut'] === 'one-way' ? 'one-way' : 'cut';
   const cutOf = (from: Who, to: Who): FaultLine | undefined =>
     play.faults.find(({ cuts }) => cuts.some((cut) => keyOf(cut.from) === keyOf(from) && keyOf(cut.to) === keyOf(to)));
   const onCell = (member: Who, to: Who): void => {
     const fault = cutOf(member, to);
-    if (fault === undefined) hands.hurt({ kind, member, to });
-    else hands.heal(fault.id);
+    if (fault === undefined) controls.inject({ kind, member, to });
+    else controls.heal(fault.id);
   };
   const ways = (
     <>
@@ -209,7 +215,7 @@ function Cluster({ hands }: { readonly hands: Hands }): VNode {
         <Card title={t('Disrupt a member')} hint={t('A second click heals.') + (play.hasProcesses ? '' : noProcesses)}>
           <MembersPicture
             overview={overview}
-            tools={({ role, id }) => <MemberTools hands={hands} member={{ role, id }} />}
+            tools={({ role, id }) => <MemberTools controls={controls} member={{ role, id }} />}
           />
         </Card>
         <Card
@@ -224,7 +230,7 @@ function Cluster({ hands }: { readonly hands: Hands }): VNode {
   );
 }
 
-function Faults({ hands: { play, heal } }: { readonly hands: Hands }): VNode {
+function Faults({ controls: { play, heal } }: { readonly controls: FaultControls }): VNode {
   const title = t('Faults in force');
   const all = (
     <ActButton right="faults" onClick={() => heal()}>
@@ -234,7 +240,7 @@ function Faults({ hands: { play, heal } }: { readonly hands: Hands }): VNode {
   return (
     <Card title={title} tools={all}>
       <div class="pl-list" role="group" aria-label={title} tabIndex={0}>
-        {play.faultsUnknown !== null && <State health="warn">{said(play.faultsUnknown)}</State>}
+        {play.faultsUnknown !== null && <State health="warn">{inUserLanguage(play.faultsUnknown)}</State>}
         {play.faults.length === 0 && play.faultsUnknown === null && (
           <p class="empty">
             {t('None. Those that you inject end by themselves after {faultMinutes} minutes.', {
@@ -246,10 +252,10 @@ function Faults({ hands: { play, heal } }: { readonly hands: Hands }): VNode {
           {play.faults.map(({ id, text, quote, secondsLeft }) => (
             <li key={id}>
               <span>
-                {said(text)} <Quote>{quote}</Quote>
+                {inUserLanguage(text)} <Quote>{quote}</Quote>
               </span>
               <span class="hint">{leftText(secondsLeft)}</span>
-              <ActButton right="faults" label={`${t('Heal')}: ${said(text)}`} onClick={() => heal(id)}>
+              <ActButton right="faults" label={`${t('Heal')}: ${inUserLanguage(text)}`} onClick={() => heal(id)}>
                 {t('Heal')}
               </ActButton>
             </li>
@@ -274,10 +280,10 @@ function Story({ story }: Pick<Playground, 'story'>): VNode {
       <div class="pl-list" role="group" aria-label={title} tabIndex={0}>
         {story.length === 0 && <p class="empty">{t('What you do, and what the cluster does then, appears here.')}</p>}
         <ol class="pl-story" aria-live="polite">
-          {story.map(({ number, atMs, ...told }) => (
+          {story.map(({ number, atMs, ...entry }) => (
             <li key={number}>
               <span class="hint">{clock(atMs)}</span>
-              <Says told={told} />
+              <AssessmentState assessment={entry} />
             </li>
           ))}
         </ol>

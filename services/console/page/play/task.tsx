@@ -1,11 +1,11 @@
 /** The introductory task: a switch for each acceptor, next to a timeline of its votes. */
 import type { ComponentChildren, VNode } from 'preact';
 import type { Who } from '../../api/overview.ts';
-import { BEATS_MAX, PROBE_LOG, TASK_STEPS } from '../../api/play.ts';
-import type { Beat, Playground } from '../../api/play.ts';
+import { SAMPLES_MAX, PROBE_LOG, TASK_STEPS } from '../../api/play.ts';
+import type { ProbeSample, Playground } from '../../api/play.ts';
 import { linkTo } from '../address.ts';
-import { said, t } from '../language.ts';
-import { MemberName, Says, Shape } from '../parts/state.tsx';
+import { inUserLanguage, t } from '../language.ts';
+import { MemberName, AssessmentState, Shape } from '../parts/state.tsx';
 import { clock, duration } from '../units.ts';
 
 interface TaskProps {
@@ -31,7 +31,7 @@ export function Task({ play, switchOf }: TaskProps): VNode {
           ))}
         </ol>
         <p class="pl-hint" role="status" data-step={step}>
-          {isProbing || step === 'done' ? said(hint) : invitation}
+          {isProbing || step === 'done' ? inUserLanguage(hint) : invitation}
         </p>
         <p class={step === 'done' ? 'hint' : 'hint pl-later'}>
           {t('Heal the faults that are left, then ')}
@@ -52,7 +52,7 @@ export function Task({ play, switchOf }: TaskProps): VNode {
           <Strip beats={beats}>{({ slot }) => <Shape health={slot === null ? 'bad' : 'good'} />}</Strip>
         </div>
         <p class="pl-outcome">
-          <Says told={outcome} />
+          <AssessmentState assessment={outcome} />
         </p>
         <p class="hint">
           {t('One column a second, the newest on the right. A dot is a vote. ')}
@@ -71,16 +71,16 @@ function Strip({
   beats,
   children,
 }: {
-  readonly beats: readonly Beat[];
-  readonly children: (beat: Beat) => VNode;
+  readonly beats: readonly ProbeSample[];
+  readonly children: (sample: ProbeSample) => VNode;
 }): VNode {
   return (
     <div class="pl-strip" aria-hidden="true">
-      {Array.from({ length: BEATS_MAX }, (_, age) => {
-        const beat = beats.at(-1 - age);
+      {Array.from({ length: SAMPLES_MAX }, (_, age) => {
+        const sample = beats.at(-1 - age);
         return (
-          <span key={age} title={beat && titleOf(beat)}>
-            {beat && children(beat)}
+          <span key={age} title={sample && titleOf(sample)}>
+            {sample && children(sample)}
           </span>
         );
       })}
@@ -88,7 +88,7 @@ function Strip({
   );
 }
 
-function titleOf({ atMs, value, slot, waitedMs }: Beat): string {
+function titleOf({ atMs, value, slot, waitedMs }: ProbeSample): string {
   const long = duration(waitedMs);
   return slot === null
     ? t('{time}: value {value} has waited for {long}', { time: clock(atMs), value, long })

@@ -3,12 +3,12 @@ import type { VNode } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import type { Tour, TourName, TourScene } from '../../api/play.ts';
 import { linkTo } from '../address.ts';
-import { said, t } from '../language.ts';
+import { inUserLanguage, t } from '../language.ts';
 import { ActButton, Confirm } from '../parts/act.tsx';
 import { Await, Card } from '../parts/card.tsx';
 import { attempt } from '../parts/notice.tsx';
 import { Quote } from '../parts/quote.tsx';
-import { Says, Shape, State } from '../parts/state.tsx';
+import { AssessmentState, Shape, State } from '../parts/state.tsx';
 import { request, useFeed, useQuery } from '../requests.ts';
 import { useSession } from '../session.ts';
 import { Chart } from './chart.tsx';
@@ -41,7 +41,7 @@ export function Tours({ version }: { readonly version: unknown }): VNode {
             {all.map(({ name, about, refusal }) => (
               <li key={name}>
                 <a href={linkTo('play', { tour: name })}>{titleOf(name)}</a>
-                <p>{said(about)}</p>
+                <p>{inUserLanguage(about)}</p>
                 {refusal !== null && <p class="hint">{t('Not on this cluster now. Open it to see why.')}</p>}
               </li>
             ))}
@@ -96,7 +96,7 @@ function Played({ name, last }: { readonly name: TourName; readonly last: Tour |
   return (
     <>
       <div>
-        <p class="pl-about">{about && said(about)}</p>
+        <p class="pl-about">{about && inUserLanguage(about)}</p>
         <p class="hint">
           {t(
             'p is a proposer, a an acceptor, l a learner; ballot 2.p1 is round 2 of proposer 1, and the round counts first, then the proposer. A slot is a place in a log. In phase 1 acceptors promise to refuse lower ballots; in phase 2 they vote. Dots send and arrowheads receive. A shaded lane is cut off.',
@@ -125,13 +125,13 @@ function Scene({ number, scene, lanes }: SceneProps): VNode {
     <Card class="pl-scene" title={t('Step {number}', { number })}>
       <div class="columns">
         <div class="stack">
-          <p class="pl-told">{said(scene.text)}</p>
+          <p class="pl-told">{inUserLanguage(scene.text)}</p>
           <ul class="pl-claims">
             {scene.lines.map(({ text, check }, at) => (
               <li key={at} data-holds={check?.holds}>
                 {check === undefined ? <span /> : <Shape health={check.holds ? 'good' : 'bad'} />}
                 <div>
-                  <p>{said(text)}</p>
+                  <p>{inUserLanguage(text)}</p>
                   {check !== undefined && (
                     <p class="hint">
                       {check.holds ? t('Checked: ') : t('Contradicted: ')}
@@ -155,13 +155,13 @@ function Status({ tour }: { readonly tour: Tour }): VNode {
     return (
       <p>
         <b>{t('Step {count}: ', { count: scenes.length + 1 })}</b>
-        {said(next)} {note !== null && <Says told={note} />}
+        {inUserLanguage(next)} {note !== null && <AssessmentState assessment={note} />}
       </p>
     );
   if (end === null) return <p class="muted">{t('The cluster is at work …')}</p>;
   return (
     <p>
-      <Says told={end} />
+      <AssessmentState assessment={end} />
     </p>
   );
 }
@@ -174,7 +174,7 @@ interface ControlsProps {
 
 function Controls({ name, tour, refusal }: ControlsProps): VNode {
   const [isAsking, setIsAsking] = useState(false);
-  const cluster = said(useSession().name);
+  const cluster = inUserLanguage(useSession().name);
   const runs: boolean = isRunning(tour);
   // Keep the button enabled despite a refusal, whose cause may be gone by now. The server checks again.
   const isOff = tour?.state === 'playing';

@@ -2,7 +2,7 @@
 import type { VNode } from 'preact';
 import type { Listing } from '../../api/proposals.ts';
 import { useAddress } from '../address.ts';
-import { said, t } from '../language.ts';
+import { inUserLanguage, t } from '../language.ts';
 import { ActButton } from '../parts/act.tsx';
 import { attempt } from '../parts/notice.tsx';
 import { roleName } from '../parts/state.tsx';
@@ -64,7 +64,7 @@ export function Filters({ logs = [], members = [] }: Partial<Pick<Listing, 'logs
           onChange={({ currentTarget }) => set({ find: currentTarget.value.trim(), at: undefined })}
         />
       </label>
-      <Choice name="log" label={t('Log')} options={logs.map(({ log, name }) => [log, said(name)])} />
+      <Choice name="log" label={t('Log')} options={logs.map(({ log, name }) => [log, inUserLanguage(name)])} />
       <Choice name="role" label={t('Role')} options={roles} />
       <Choice name="outcome" label={t('Outcome')} options={outcomes} />
     </div>

@@ -1,8 +1,8 @@
 import { useRef, useState } from 'preact/hooks';
 
-interface Held<T> {
+interface Frozen<T> {
   readonly shown: T;
-  readonly isHeld: boolean;
+  readonly isFrozen: boolean;
   /** Event handlers for the element that displays the value. */
   readonly handlers: {
     readonly onPointerEnter: () => void;
@@ -17,14 +17,14 @@ interface Held<T> {
  * click. `query` identifies the request that produced the value: when it changes, the new value is shown at once. Pass
  * undefined for a value that is not live.
  */
-export function useHeld<T>(newest: T, query: string | undefined): Held<T> {
+export function useFrozen<T>(newest: T, query: string | undefined): Frozen<T> {
   const [isPointed, setIsPointed] = useState(false);
   const [focused, setFocused] = useState<Node>();
   const kept = useRef({ query, value: newest });
   // Check `isConnected`, because a removed element can lose the focus without firing an event.
   const isHeld = query !== undefined && (isPointed || focused?.isConnected === true);
   if (!isHeld || kept.current.query !== query) kept.current = { query, value: newest };
-  const handlers: Held<T>['handlers'] = {
+  const handlers: Frozen<T>['handlers'] = {
     onPointerEnter: () => setIsPointed(true),
     onPointerLeave: () => setIsPointed(false),
     onFocusIn: ({ target }) => setFocused(target as Node),
@@ -32,5 +32,5 @@ export function useHeld<T>(newest: T, query: string | undefined): Held<T> {
       if (!(currentTarget as Node).contains(relatedTarget as Node | null)) setFocused(undefined);
     },
   };
-  return { shown: kept.current.value, isHeld, handlers };
+  return { shown: kept.current.value, isFrozen: isHeld, handlers };
 }

@@ -2,7 +2,7 @@
 import type { VNode } from 'preact';
 import { useLayoutEffect, useRef, useState } from 'preact/hooks';
 import type { Proposal, Row, Step } from '../../api/proposals.ts';
-import { said, t } from '../language.ts';
+import { inUserLanguage, t } from '../language.ts';
 import { Scroll } from '../parts/card.tsx';
 import { MemberName } from '../parts/state.tsx';
 import { duration } from '../units.ts';
@@ -49,7 +49,7 @@ export function Lanes({ proposal: { lanes, steps, sentence }, current }: LanesPr
       </div>
       <div ref={frame}>
         <Scroll label={t('Lanes')}>
-          <svg width={width} height={lanes.length * LANE} role="img" aria-label={said(sentence)}>
+          <svg width={width} height={lanes.length * LANE} role="img" aria-label={inUserLanguage(sentence)}>
             {lanes.map(({ role, remark }, at) => (
               <g key={at} class={role}>
                 <rect class="proposals-band" y={at * LANE + 1} width={width} height={LANE - 2} rx="6" />
@@ -57,7 +57,7 @@ export function Lanes({ proposal: { lanes, steps, sentence }, current }: LanesPr
                   <path class="proposals-rail" d={railOf(points.filter((_, nth) => steps[nth]?.lane === at))} />
                 ) : (
                   <text class="proposals-remark" x="14" y={middleOf(at) + 4}>
-                    {said(remark)}
+                    {inUserLanguage(remark)}
                   </text>
                 )}
               </g>
@@ -103,11 +103,11 @@ interface MarkProps {
 function Mark({ step: { shape, name, told, afterMs }, at: { x, y } = ORIGIN, beforeX, isCurrent }: MarkProps): VNode {
   return (
     <>
-      <title>{said(told)}</title>
+      <title>{inUserLanguage(told)}</title>
       {isCurrent && <circle class="proposals-current" cx={x} cy={y} r="11" />}
       <path class={`proposals-mark proposals-${shape}`} d={`M${x} ${y}${MARKS[shape]}`} />
       <text class={`proposals-name proposals-${shape}`} x={x} y={y - 11}>
-        {said(name)}
+        {inUserLanguage(name)}
       </text>
       {beforeX !== undefined && afterMs !== undefined && (
         <text class="proposals-time" x={(x + beforeX) / 2} y={y + 16}>

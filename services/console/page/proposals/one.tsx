@@ -2,10 +2,10 @@
 import type { VNode } from 'preact';
 import type { Proposal, Which } from '../../api/proposals.ts';
 import { linkTo, useAddress } from '../address.ts';
-import { said, t } from '../language.ts';
+import { inUserLanguage, t } from '../language.ts';
 import { Await, Card, Scroll } from '../parts/card.tsx';
 import { Quote } from '../parts/quote.tsx';
-import { MemberName, Says, Shape } from '../parts/state.tsx';
+import { MemberName, AssessmentState, Shape } from '../parts/state.tsx';
 import { useFeed } from '../requests.ts';
 import { clock, duration } from '../units.ts';
 import { Lanes } from './lanes.tsx';
@@ -37,7 +37,9 @@ export function OneProposal({ which }: { readonly which: Which }): VNode {
         </a>
       </div>
       <Await loaded={loaded}>
-        {(value) => ('gone' in value ? <p class="card empty">{said(value.gone)}</p> : <Story proposal={value} />)}
+        {(value) =>
+          'gone' in value ? <p class="card empty">{inUserLanguage(value.gone)}</p> : <Story proposal={value} />
+        }
       </Await>
     </>
   );
@@ -65,17 +67,17 @@ function Story({ proposal }: { readonly proposal: Proposal }): VNode {
     <>
       <div class={`card proposals-verdict ${row.health}`}>
         <p class="proposals-sentence">
-          <Shape health={row.health} /> {said(sentence)} <Quote>{quote}</Quote>
+          <Shape health={row.health} /> {inUserLanguage(sentence)} <Quote>{quote}</Quote>
         </p>
         <Facts proposal={proposal} />
         {troubles.map((trouble) => (
           <p key={trouble.text.en}>
-            <Says told={trouble} />
+            <AssessmentState assessment={trouble} />
           </p>
         ))}
         {caveats.map((caveat) => (
           <p key={caveat.en} class="hint">
-            {said(caveat)}
+            {inUserLanguage(caveat)}
           </p>
         ))}
       </div>
@@ -85,7 +87,7 @@ function Story({ proposal }: { readonly proposal: Proposal }): VNode {
           {step !== undefined && lane !== undefined && (
             <>
               <span class="muted">{`${wanted + 1} / ${steps.length} `}</span>
-              <MemberName role={lane.role} id={lane.id} /> {said(step.told)}
+              <MemberName role={lane.role} id={lane.id} /> {inUserLanguage(step.told)}
             </>
           )}
         </p>
@@ -105,17 +107,17 @@ function Facts({ proposal: { row, id } }: { readonly proposal: Proposal }): VNod
       <div>
         <dt>{t('Log')}</dt>
         <dd>
-          <a href={linkTo('proposals', { log: row.log })}>{said(row.logName)}</a>
+          <a href={linkTo('proposals', { log: row.log })}>{inUserLanguage(row.logName)}</a>
         </dd>
       </div>
       <div>
         <dt>{t('What')}</dt>
-        <dd>{row.writes === undefined ? <bdi>{said(row.what)}</bdi> : <Writes writes={row.writes} />}</dd>
+        <dd>{row.writes === undefined ? <bdi>{inUserLanguage(row.what)}</bdi> : <Writes writes={row.writes} />}</dd>
       </div>
       {row.cause !== undefined && (
         <div>
           <dt>{t('Longest step')}</dt>
-          <dd>{said(row.cause)}</dd>
+          <dd>{inUserLanguage(row.cause)}</dd>
         </div>
       )}
       {id !== undefined && (
@@ -156,8 +158,8 @@ function StepTable({
                 <tr key={at} aria-current={at === current ? 'step' : undefined}>
                   <td class="number">{duration(ms)}</td>
                   <td>{member !== undefined && <MemberName role={member.role} id={member.id} />}</td>
-                  <td>{said(name)}</td>
-                  <td>{said(told)}</td>
+                  <td>{inUserLanguage(name)}</td>
+                  <td>{inUserLanguage(told)}</td>
                   <td class="number">{afterMs === undefined ? '' : duration(afterMs)}</td>
                 </tr>
               );

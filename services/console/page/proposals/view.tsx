@@ -5,17 +5,17 @@ import type { Filter, Listing, Notice, Proposal, Row } from '../../api/proposals
 import { DEFAULT_STORE } from '../../api/store.ts';
 import { linkTo, useAddress } from '../address.ts';
 import type { Params } from '../address.ts';
-import { said, t } from '../language.ts';
+import { inUserLanguage, t } from '../language.ts';
 import { Await, Card } from '../parts/card.tsx';
 import { Quote } from '../parts/quote.tsx';
-import { Says, Shape, State } from '../parts/state.tsx';
-import { useFeed, useKept } from '../requests.ts';
+import { AssessmentState, Shape, State } from '../parts/state.tsx';
+import { useFeed, useLastDefined } from '../requests.ts';
 import { useSession } from '../session.ts';
 import { StoreLogin } from '../store/login.tsx';
-import { revisionIn } from '../store/place.ts';
+import { parseRevision } from '../store/place.ts';
 import { clock, count, duration } from '../units.ts';
 import { Filters, TestButton, Transport } from './controls.tsx';
-import { useHeld } from './held.ts';
+import { useFrozen } from './held.ts';
 import { Lanes, Strip } from './lanes.tsx';
 import { OneProposal, lanesHint } from './one.tsx';
 import { FirstWrite } from './writes.tsx';
@@ -23,7 +23,7 @@ import { FirstWrite } from './writes.tsx';
 export function ProposalsView(): VNode {
   const { proposal, store = DEFAULT_STORE, rev } = useAddress().params;
   if (proposal !== undefined) return <OneProposal which={{ key: proposal }} />;
-  return rev === undefined ? <AllProposals /> : <OneProposal which={{ store, revision: revisionIn(rev) }} />;
+  return rev === undefined ? <AllProposals /> : <OneProposal which={{ store, revision: parseRevision(rev) }} />;
 }
 
 function filterOf({ log, role, find, outcome, order, show, at }: Params): Filter {
@@ -45,7 +45,7 @@ function AllProposals(): VNode {
   const { value, failure } = useFeed('proposals.list', filter);
   const isCluster = useSession().source === 'cluster';
   const query = isCluster && filter.at === undefined ? JSON.stringify(filter) : undefined;
-  const kept = useKept(value && { value, query });
+  const kept = useLastDefined(value && { value, query });
   // On a failure, do not keep showing the rows of the previous filter.
   const listing = failure === undefined ? kept?.value : value;
   return (
@@ -55,7 +55,7 @@ function AllProposals(): VNode {
         <p class="proposals-coverage">
           {listing !== undefined && (
             <>
-              <Shape health={listing.coverage.health} /> {said(listing.coverage.told)}
+              <Shape health={listing.coverage.health} /> {inUserLanguage(listing.coverage.told)}
             </>
           )}
         </p>
@@ -68,7 +68,7 @@ function AllProposals(): VNode {
           <div class="stack" aria-busy={value === undefined}>
             {troubles.map((trouble) => (
               <p key={trouble.text.en} class="card">
-                <Says told={trouble} />
+                <AssessmentState assessment={trouble} />
               </p>
             ))}
             {featured !== undefined && <Featured newest={featured} query={kept?.query} />}
@@ -90,7 +90,7 @@ interface Queried {
 
 function Featured({ newest, query }: { readonly newest: Proposal } & Queried): VNode {
   const { params } = useAddress();
-  const { shown: proposal, handlers } = useHeld(newest, query);
+  const { shown: proposal, handlers } = useFrozen(newest, query);
   const { row, sentence, quote } = proposal;
   return (
     <section class="card" aria-label={t('One proposal, step by step')}>
@@ -102,14 +102,14 @@ function Featured({ newest, query }: { readonly newest: Proposal } & Queried): V
               <FirstWrite writes={row.writes} /> ·{' '}
             </>
           )}
-          {said(sentence)} <Quote>{quote}</Quote>
+          {inUserLanguage(sentence)} <Quote>{quote}</Quote>
         </p>
         <a href={linkTo('proposals', { ...params, proposal: row.key })} {...handlers}>
           {t('Details')}
         </a>
       </div>
       <Lanes proposal={proposal} />
-      <p class="hint proposals-under">{proposal.caveats.map(said).join(' ') || lanesHint()}</p>
+      <p class="hint proposals-under">{proposal.caveats.map(inUserLanguage).join(' ') || lanesHint()}</p>
     </section>
   );
 }
@@ -117,7 +117,7 @@ function Featured({ newest, query }: { readonly newest: Proposal } & Queried): V
 function Empty({ isIdle, told, folded }: NonNullable<Listing['empty']> & Pick<Listing, 'folded'>): VNode {
   return (
     <div class="card proposals-empty">
-      <p class="proposals-sentence">{said(told)}</p>
+      <p class="proposals-sentence">{inUserLanguage(told)}</p>
       {isIdle ? (
         <>
           <p class="muted">
@@ -173,7 +173,7 @@ function List({
 }: Pick<Listing, 'rows' | 'more' | 'folded' | 'places'> & Queried): VNode {
   const { params } = useAddress();
   const [isLive, isSlowest] = [query !== undefined, params['order'] === 'slowest'];
-  const { shown: rows, isHeld, handlers } = useHeld(newest, query);
+  const { shown: rows, isFrozen: isHeld, handlers } = useFrozen(newest, query);
   const spanMs = spanOf(rows.flatMap((row) => ('gap' in row ? [] : [row])));
   const tools = (
     <>
@@ -201,7 +201,7 @@ function List({
           {rows.map((row, at) =>
             'gap' in row ? (
               <tr key={at} class="proposals-gap">
-                <td colSpan={6}>{said(row.gap)}</td>
+                <td colSpan={6}>{inUserLanguage(row.gap)}</td>
               </tr>
             ) : (
               <Line
@@ -241,16 +241,16 @@ function Line({
       <td class="proposals-when muted">{clock(row.atMs)}</td>
       <td class="proposals-where">
         <a href={link}>
-          <bdi>{said(row.logName)}</bdi>
+          <bdi>{inUserLanguage(row.logName)}</bdi>
           <span>{row.slots === '' ? '' : ` #${row.slots}`}</span>
         </a>
       </td>
       <td class="proposals-what">
-        {row.writes === undefined ? <bdi>{said(row.what)}</bdi> : <FirstWrite writes={row.writes} />}
+        {row.writes === undefined ? <bdi>{inUserLanguage(row.what)}</bdi> : <FirstWrite writes={row.writes} />}
       </td>
       <td class="proposals-way">
         {spanMs === undefined ? (
-          row.cause !== undefined && said(row.cause)
+          row.cause !== undefined && inUserLanguage(row.cause)
         ) : (
           <div>
             <Strip strip={row.strip} spanMs={spanMs} />
@@ -260,7 +260,7 @@ function Line({
       </td>
       <td class="number">{row.tookMs === undefined ? '–' : duration(row.tookMs)}</td>
       <td>
-        <State health={row.health}>{said(row.verdict)}</State>
+        <State health={row.health}>{inUserLanguage(row.verdict)}</State>
       </td>
     </tr>
   );
@@ -276,7 +276,7 @@ function Notices({ notices }: { readonly notices: readonly Notice[] }): VNode {
             <span class="muted">{clock(atMs)}</span>
             <Shape health={health} />
             <span>
-              {said(told)} <Quote>{quote}</Quote>
+              {inUserLanguage(told)} <Quote>{quote}</Quote>
               {times > 1 && <span class="muted">{` × ${count(times)}`}</span>}
             </span>
           </li>

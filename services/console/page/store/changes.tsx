@@ -1,6 +1,6 @@
 import type { VNode } from 'preact';
 import { useRef } from 'preact/hooks';
-import { plainTextOf } from '../../api/characters.ts';
+import { unescapeKey } from '../../api/characters.ts';
 import type { Changes as Watched } from '../../api/store.ts';
 import { linkTo } from '../address.ts';
 import { t } from '../language.ts';
@@ -64,7 +64,7 @@ export function Changes(): VNode {
                     <span class={`store-tag store-${type}`}>{types[type]}</span>
                     <a
                       class="mono"
-                      title={plainTextOf(key) ?? key}
+                      title={unescapeKey(key) ?? key}
                       href={linkIn(params, { key, rev: type === 'deleted' ? String(revision - 1) : undefined })}
                     >
                       <KeyName name={key} />

@@ -4,7 +4,7 @@
  */
 import { useState } from 'preact/hooks';
 import type { Draft } from '../../api/store.ts';
-import { onToken } from '../token.ts';
+import { onLoginChange } from '../token.ts';
 
 const DRAFTS_MAX = 20;
 
@@ -32,7 +32,7 @@ export interface Editing {
 /** The unsaved edits, most recently changed last. */
 const drafts = new Map<string, Edit>();
 // Discard the drafts when the login changes, so that the next user cannot see them.
-onToken(() => drafts.clear());
+onLoginChange(() => drafts.clear());
 
 /**
  * Returns the draft of a key; an empty `key` means a new key. Neither argument may change while the caller is mounted.

@@ -4,7 +4,7 @@
  */
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
-import { escapeKey, plainTextOf, splitAtBytes } from '../../api/characters.ts';
+import { escapeKey, unescapeKey, splitAtBytes } from '../../api/characters.ts';
 import { t } from '../language.ts';
 import { Stored } from './value.tsx';
 
@@ -35,7 +35,7 @@ interface KeyField {
 
 /** Provides the state of a text field that edits `key`. A key with non-text bytes is always shown in escaped form. */
 export function useKeyField(key: string, onKey: (key: string) => void): KeyField {
-  const plain = plainTextOf(key);
+  const plain = unescapeKey(key);
   const [wantsBytes, setWantsBytes] = useState(false);
   const isBytes = wantsBytes || plain === undefined;
   const text = isBytes ? key : plain;

@@ -7,14 +7,14 @@ import { linkTo } from '../address.ts';
 import { t } from '../language.ts';
 import { ActButton, Confirm } from '../parts/act.tsx';
 import { Card } from '../parts/card.tsx';
-import { request, useFeed, useKept } from '../requests.ts';
+import { request, useFeed, useLastDefined } from '../requests.ts';
 import { count, moment, size } from '../units.ts';
 import { useEdit } from './drafts.ts';
 import type { Edit } from './drafts.ts';
 import { Editor } from './edit.tsx';
 import { KeyName } from './key-name.tsx';
 import { Answer, guarded } from './parts.tsx';
-import { linkBeside, linkIn, revisionIn, usePlace } from './place.ts';
+import { linkBeside, linkIn, parseRevision, usePlace } from './place.ts';
 import type { Place } from './place.ts';
 import { Diff, Value } from './value.tsx';
 
@@ -34,13 +34,13 @@ interface Shown {
 export function KeyCard(): VNode {
   const place = usePlace();
   const { store, key, params } = place;
-  const [at, older] = [revisionIn(params['rev']), revisionIn(params['older'])];
-  const against = at === 0 ? 0 : revisionIn(params['against']);
+  const [at, older] = [parseRevision(params['rev']), parseRevision(params['older'])];
+  const against = at === 0 ? 0 : parseRevision(params['against']);
   const form = FORMS.find((each) => each === params['as']);
   const isThorough = params['thorough'] !== undefined;
   const { value, failure } = useFeed('store.key', { store, key, at, against, older, form, isThorough });
   // Keep the card mounted while another form or revision loads, so that the focus and any draft survive.
-  const kept = useKept(value);
+  const kept = useLastDefined(value);
   const { edit, ...editing } = useEdit(store, key);
   const [doing, setDoing] = useState<Doing>();
   const done = (): void => setDoing(undefined);
@@ -83,7 +83,7 @@ function Tools({ facts, place: { key, params }, onDo, onEdit }: ToolsProps): VNo
     return (
       <ActButton
         right="write"
-        onClick={() => onDo({ what: 'restore', present, earlier, at: revisionIn(params['rev']) })}
+        onClick={() => onDo({ what: 'restore', present, earlier, at: parseRevision(params['rev']) })}
       >
         {t('Restore this value')}
       </ActButton>
@@ -142,7 +142,7 @@ function noteOf(facts: KeyFacts, at: number): string | undefined {
 
 function Contents({ facts, place }: Shown): VNode {
   const { present, earlier = present } = facts;
-  const at = revisionIn(place.params['rev']);
+  const at = parseRevision(place.params['rev']);
   const [note, deletion] = [noteOf(facts, at), shownDeletion(facts, at)];
   const names = { kubernetes: 'Kubernetes', json: 'JSON', text: t('Text'), hex: t('Hex') };
   return (
@@ -209,7 +209,7 @@ function Comparison({ facts, place, version }: Shown & { readonly version: Versi
           ))}
         </select>
       </label>
-      {typeof against === 'string' && <p class="store-note">{missingText(against, revisionIn(chosen))}</p>}
+      {typeof against === 'string' && <p class="store-note">{missingText(against, parseRevision(chosen))}</p>}
       {typeof against === 'object' &&
         (against.revision < version.revision ? (
           <Between from={against} to={version} />
@@ -268,7 +268,7 @@ function About({ version, place }: { readonly version: Version; readonly place: 
 
 function Revisions({ facts, place: { params } }: Shown): VNode {
   const { history, present, earlier = present } = facts;
-  const shown = typeof earlier === 'object' ? earlier.revision : shownDeletion(facts, revisionIn(params['rev']));
+  const shown = typeof earlier === 'object' ? earlier.revision : shownDeletion(facts, parseRevision(params['rev']));
   const oldest = history.rows.at(-1)?.revision ?? 0;
   const isFirst = history.rows.at(-1)?.version === 1 && history.before !== 'more';
   const ends: Readonly<Record<History['before'], VNode | string>> = {

@@ -1,7 +1,7 @@
 /** The tabs for leases, and for locks and elections. */
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
-import type { LeaseRow, Line } from '../../api/store.ts';
+import type { LeaseRow, LockQueue } from '../../api/store.ts';
 import type { Params } from '../address.ts';
 import { t } from '../language.ts';
 import { ActButton, Confirm } from '../parts/act.tsx';
@@ -133,7 +133,7 @@ export function Lines(): VNode {
   );
 }
 
-function Queue({ line, params }: { readonly line: Line; readonly params: Params }): VNode {
+function Queue({ line, params }: { readonly line: LockQueue; readonly params: Params }): VNode {
   const { name, kind, places, length, waiting } = line;
   const kinds = {
     lock: t('lock'),

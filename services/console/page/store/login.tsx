@@ -4,16 +4,16 @@ import { useId, useLayoutEffect, useRef, useState } from 'preact/hooks';
 import type { Failure } from '../../api/protocol.ts';
 import { t } from '../language.ts';
 import { Failed } from '../parts/card.tsx';
-import { failureOf, logInToStore } from '../requests.ts';
-import { heldStoreUser, holdStoreUser } from '../token.ts';
+import { toFailure, logInToStore } from '../requests.ts';
+import { currentStoreUser, setStoreUser } from '../token.ts';
 
 /** The button that logs in or out. `store` is the store that verifies the password. */
 export function StoreLogin({ store }: { readonly store: string }): VNode {
   const [isOpen, setIsOpen] = useState(false);
-  const user = heldStoreUser();
+  const user = currentStoreUser();
   if (user !== undefined)
     return (
-      <button type="button" class="quiet" onClick={() => holdStoreUser(undefined)}>
+      <button type="button" class="quiet" onClick={() => setStoreUser(undefined)}>
         {t('Log out of the store: ')}
         <bdi>{user.name}</bdi>
       </button>
@@ -38,7 +38,7 @@ function LoginDialog({ store, onClose }: { readonly store: string; readonly onCl
   const submit = (event: Event): void => {
     event.preventDefault();
     const user = { name: name.current?.value ?? '', password: password.current?.value ?? '' };
-    logInToStore(store, user).catch((error: unknown) => setFailure(failureOf(error)));
+    logInToStore(store, user).catch((error: unknown) => setFailure(toFailure(error)));
   };
   return (
     <dialog ref={dialog} aria-labelledby={id} onClose={onClose}>

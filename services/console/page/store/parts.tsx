@@ -5,7 +5,7 @@ import { t } from '../language.ts';
 import { Await } from '../parts/card.tsx';
 import { Quote } from '../parts/quote.tsx';
 import { State } from '../parts/state.tsx';
-import { RequestError, failureOf } from '../requests.ts';
+import { RequestError, toFailure } from '../requests.ts';
 import type { Loaded } from '../requests.ts';
 
 /** Like `Await`, but also explains what a store's error means. */
@@ -46,7 +46,7 @@ export function Answer<T>({
 /** Wraps a conditional write, and translates its conflict error into the user's language. */
 export function guarded(write: Promise<unknown>): Promise<unknown> {
   return write.catch((error: unknown) => {
-    const failure = failureOf(error);
+    const failure = toFailure(error);
     if (failure.code !== 'ABORTED' || failure.outcome !== 'none') throw error;
     const message = t('{message}|write conflict', { message: failure.message });
     throw new RequestError({ ...failure, message, isOwn: true });

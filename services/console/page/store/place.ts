@@ -31,6 +31,6 @@ export function linkBeside({ params, folder, find, from }: Place, wanted: Params
 }
 
 /** Parses a revision from a URL parameter. Returns 0 if it is missing or invalid. */
-export function revisionIn(text = ''): number {
+export function parseRevision(text = ''): number {
   return /^\d{1,15}$/.test(text) ? Number(text) : 0;
 }

@@ -26,9 +26,9 @@ export function Tree(): VNode {
   const place = usePlace();
   const { store, folder, find, from, params } = place;
   const isSearch = params['match'] === 'part' && find !== '';
-  const wish = { store, folder, find, from };
-  const listed = useFeed('store.keys', isSearch ? null : wish);
-  const searched = useFeed('store.search', isSearch ? wish : null);
+  const input = { store, folder, find, from };
+  const listed = useFeed('store.keys', isSearch ? null : input);
+  const searched = useFeed('store.search', isSearch ? input : null);
   const create = (
     <ActButton right="write" onClick={() => location.assign(linkBeside(place, { new: 'key' }))}>
       {t('New key')}

@@ -13,7 +13,7 @@ import { namesIn } from '../../../../shared/rpc/tls/identity.ts';
 import { pemText } from '../../../../shared/rpc/tls/pem.ts';
 import type { Reach } from '../../../../shared/ops/reach.ts';
 import type { Certificate } from '../../api/members.ts';
-import type { Told } from '../../api/protocol.ts';
+import type { Assessment } from '../../api/protocol.ts';
 import { verdict } from './quorums.ts';
 import { text } from '../language.ts';
 
@@ -31,7 +31,7 @@ export function certificateReader(): (reach: Reach, addresses: readonly string[]
       if (kept !== undefined && performance.now() - kept.atMs < DEFAULT_TIMING.idleMs)
         return [[address, kept] as const];
       // Ignore errors: the member's status already reports why it is unreachable.
-      const shown = await shownAt(address, tls, timeoutMs).catch(() => undefined);
+      const shown = await fetchCertificate(address, tls, timeoutMs).catch(() => undefined);
       return shown === undefined ? [] : [[address, { atMs: performance.now(), certificate: factsOf(shown) }] as const];
     });
     known = new Map((await Promise.all(read)).flat());
@@ -39,7 +39,7 @@ export function certificateReader(): (reach: Reach, addresses: readonly string[]
   };
 }
 
-export function expiryOf(untilMs: number, nowMs: number): Told {
+export function expiryOf(untilMs: number, nowMs: number): Assessment {
   if (untilMs <= nowMs) return verdict('bad', text('expired'));
   const days = Math.floor((untilMs - nowMs) / DAY_MS);
   if (days === 0) return verdict('warn', text('under a day'));
@@ -64,7 +64,7 @@ function nameOf(name: object | undefined): string {
  * Fetches the certificate at an address, and rejects unless the trusted authority signed it. The host name is not
  * verified, because the certificate is only displayed and no data is sent.
  */
-async function shownAt(address: string, files: TlsFiles, timeoutMs: number): Promise<PeerCertificate> {
+async function fetchCertificate(address: string, files: TlsFiles, timeoutMs: number): Promise<PeerCertificate> {
   const [ca, cert, key] = await Promise.all(
     [files.ca, files.cert, files.key].map(async (file) =>
       file === undefined ? undefined : pemText(await readFile(file), file),

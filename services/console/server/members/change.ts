@@ -18,9 +18,9 @@ import {
 } from '../../../../shared/ops/configuration/words.ts';
 import type { Remark, Risk } from '../../../../shared/ops/configuration/words.ts';
 import type { Reach } from '../../../../shared/ops/reach.ts';
-import type { ChangePreview, ChangeWish, Previewed, Side } from '../../api/members.ts';
-import type { Text, Told } from '../../api/protocol.ts';
-import type { Setting } from '../route.ts';
+import type { ChangePreview, ChangeRequest, Previewed, Side } from '../../api/members.ts';
+import type { Text, Assessment } from '../../api/protocol.ts';
+import type { ConsoleContext } from '../route.ts';
 import { verdict } from './quorums.ts';
 import { shellText } from '../../../../shared/ops/text.ts';
 import { listText, sentence, verbatim } from '../../../../shared/ops/language.ts';
@@ -30,25 +30,33 @@ import { text } from '../language.ts';
 const FORCED: readonly Risk[] = ['stops', 'unlearned', 'unreached'];
 const GRAVE: readonly Risk[] = ['noQuorumNow', 'noQuorumThen', ...FORCED];
 
-export async function previewChange(setting: Setting, wish: ChangeWish, signal: AbortSignal): Promise<ChangePreview> {
-  const reach = await setting.reach();
-  const plan = await planOf(operated(reach, setting, signal), reach, wish);
-  return previewOf(await examine(plan, reach, setting), wish);
+export async function previewChange(
+  context: ConsoleContext,
+  request: ChangeRequest,
+  signal: AbortSignal,
+): Promise<ChangePreview> {
+  const reach = await context.reach();
+  const plan = await planChange(connectAcceptors(reach, context, signal), reach, request);
+  return previewOf(await examine(plan, reach, context), request);
 }
 
 /**
  * Makes a previewed change, and resolves with the new configuration's number once it is agreed. Closing the page does
  * not cancel it.
  */
-export async function makeChange(setting: Setting, wish: ChangeWish, previewed: Previewed): Promise<number> {
-  const reach = await setting.reach();
-  const acceptors = operated(
+export async function makeChange(
+  context: ConsoleContext,
+  request: ChangeRequest,
+  previewed: Previewed,
+): Promise<number> {
+  const reach = await context.reach();
+  const acceptors = connectAcceptors(
     reach,
-    setting,
+    context,
     // This timeout covers the whole change, which may first have to wait for the previous change to finish.
     AbortSignal.any([
-      setting.stopping,
-      AbortSignal.timeout(Math.max(2 * DEFAULT_TIMING.idleMs, 2 * setting.patienceMs)),
+      context.stopping,
+      AbortSignal.timeout(Math.max(2 * DEFAULT_TIMING.idleMs, 2 * context.callTimeoutMs)),
     ]),
   );
   const { present, history } = await acceptors.look();
@@ -57,7 +65,7 @@ export async function makeChange(setting: Setting, wish: ChangeWish, previewed: 
       'ABORTED',
       `the configuration has changed since the preview: it is number ${present.number} now (${changeText(history, present)}). Preview the change again`,
     );
-  const plan = await planOf(acceptors, reach, wish);
+  const plan = await planChange(acceptors, reach, request);
   // The successor's id covers the previous configuration and every disk. A change after this check is caught too,
   // because acceptors accept only a successor of the current configuration.
   if (plan.successor.id !== previewed.successor)
@@ -65,14 +73,14 @@ export async function makeChange(setting: Setting, wish: ChangeWish, previewed: 
       'ABORTED',
       'the change is no longer the one that was previewed: a disk or the configuration differs. Preview it again',
     );
-  const { risks = [] } = previewOf(await examine(plan, reach, setting), wish).previewed;
+  const { risks = [] } = previewOf(await examine(plan, reach, context), request).previewed;
   // Exempt the risk `weaker`: it is reported only when no worse risk is, so it can appear because things improved.
   if (risks.some((kind) => kind !== 'weaker' && previewed.risks?.includes(kind) === false))
     throw new SynodError('ABORTED', 'the change has a risk that its preview did not show: preview it again');
   return (await acceptors.change(plan)).number;
 }
 
-export function previewOf(plan: Plan, wish: ChangeWish): ChangePreview {
+export function previewOf(plan: Plan, request: ChangeRequest): ChangePreview {
   const { present, successor } = plan;
   const risks = risksOf(plan);
   return {
@@ -80,7 +88,7 @@ export function previewOf(plan: Plan, wish: ChangeWish): ChangePreview {
     risks: risks.map((each) => verdict(GRAVE.includes(each.kind) ? 'bad' : 'warn', describeRisk(each, plan))),
     before: sideOf(plan, present, nonVotingBefore(plan)),
     after: sideOf(plan, successor, nonVotingAfter(plan)),
-    command: commandOf(wish) + (risks.some(({ kind }) => FORCED.includes(kind)) ? ' --force' : ''),
+    command: formatCommand(request) + (risks.some(({ kind }) => FORCED.includes(kind)) ? ' --force' : ''),
     previewed: { present: present.id, successor: successor.id, risks: risks.map(({ kind }) => kind) },
   };
 }
@@ -89,17 +97,17 @@ export function previewOf(plan: Plan, wish: ChangeWish): ChangePreview {
  * Checks the plan against the cluster. Uses the longer timeout for actions, because `reach.timeoutMs` is meant for
  * polling.
  */
-function examine(plan: Plan, reach: Reach, setting: Setting): Promise<Plan> {
-  return examinePlan(plan, { ...reach, timeoutMs: setting.patienceMs });
+function examine(plan: Plan, reach: Reach, context: ConsoleContext): Promise<Plan> {
+  return examinePlan(plan, { ...reach, timeoutMs: context.callTimeoutMs });
 }
 
-function operated(reach: Reach, setting: Setting, signal: AbortSignal): Acceptors {
-  return acceptorsOf({ ...reach, timeoutMs: setting.patienceMs }, signal);
+function connectAcceptors(reach: Reach, context: ConsoleContext, signal: AbortSignal): Acceptors {
+  return acceptorsOf({ ...reach, timeoutMs: context.callTimeoutMs }, signal);
 }
 
-async function planOf(acceptors: Acceptors, reach: Reach, wish: ChangeWish): Promise<Plan> {
+async function planChange(acceptors: Acceptors, reach: Reach, request: ChangeRequest): Promise<Plan> {
   const plan = await acceptors
-    .plan(await withLocalAddresses(wishOf(wish), acceptors, reach))
+    .plan(await withLocalAddresses(toAcceptorChange(request), acceptors, reach))
     .catch((error: unknown) => {
       if (reach.tls === undefined || !(error instanceof SynodError) || error.code !== 'PERMISSION_DENIED') throw error;
       const advice = "Start the console with an operator's certificate in SYNOD_TLS_CERT and SYNOD_TLS_KEY";
@@ -107,18 +115,18 @@ async function planOf(acceptors: Acceptors, reach: Reach, wish: ChangeWish): Pro
     });
   if ('successor' in plan) return plan;
   const again =
-    wish.verb === 'replace'
+    request.verb === 'replace'
       ? '. To replace a disk once more, start its acceptor with an empty data directory first'
       : '';
   throw new SynodError('ALREADY_EXISTS', `that was the last change: configuration ${plan.number}${again}`);
 }
 
-function wishOf({ verb, id = 0, address, quorum }: ChangeWish): RequestedChange {
+function toAcceptorChange({ verb, id = 0, address, quorum }: ChangeRequest): RequestedChange {
   if (verb === 'quorum') return { quorum };
   return verb === 'remove' ? { remove: [id], quorum } : { [verb]: [{ acceptor: id, address }], quorum };
 }
 
-function commandOf({ verb, id = 0, address, quorum }: ChangeWish): string {
+function formatCommand({ verb, id = 0, address, quorum }: ChangeRequest): string {
   if (verb === 'quorum') return `synodctl quorum set ${shellText(quorum ?? '')}`;
   const flag = (name: string, value?: string): string => (value === undefined ? '' : ` --${name} ${shellText(value)}`);
   return `synodctl acceptor ${verb} ${id}${flag('address', address)}${flag('quorum', quorum)}`;
@@ -131,7 +139,7 @@ function sideOf(plan: Plan, configuration: Configuration, out: readonly number[]
   return { number, acceptors: idsOf(configuration), quorum, survives, survivesNow };
 }
 
-function lossVerdict(losses: number): Told {
+function lossVerdict(losses: number): Assessment {
   if (losses < 0) return verdict('bad', text('no quorum'));
   if (losses === 0) return verdict('warn', text('not every loss'));
   return verdict(

@@ -8,10 +8,10 @@ import type { Member } from '../../../../shared/ops/member.ts';
 import type { Reach } from '../../../../shared/ops/reach.ts';
 import { askToLead } from '../../../../shared/ops/reach.ts';
 import { readMovableLog } from '../../../../shared/wire/codec/client.ts';
-import type { MovePreview, MoveWish } from '../../api/members.ts';
-import type { Text, Told } from '../../api/protocol.ts';
-import type { Look } from '../overview/live.ts';
-import type { Setting } from '../route.ts';
+import type { MovePreview, MoveRequest } from '../../api/members.ts';
+import type { Text, Assessment } from '../../api/protocol.ts';
+import type { ClusterPoll } from '../overview/live.ts';
+import type { ConsoleContext } from '../route.ts';
 import { standingOf } from './picture.ts';
 import { hasQuorum, verdict } from './quorums.ts';
 import { stateOf } from './rows.ts';
@@ -22,13 +22,17 @@ import { text } from '../language.ts';
  * Rejects with NOT_FOUND if the log or the proposer does not exist, and with ALREADY_EXISTS if that proposer already
  * leads the log.
  */
-export async function previewMove(setting: Setting, wish: MoveWish): Promise<MovePreview> {
-  const members = await gather(await patient(setting), { log: readMovableLog(wish.log), all: false, logsMax: 1 });
-  return moveOf({ ...(await setting.look()), members, diagnosis: diagnose({ members }) }, wish);
+export async function previewMove(context: ConsoleContext, request: MoveRequest): Promise<MovePreview> {
+  const members = await gather(await withCallTimeout(context), {
+    log: readMovableLog(request.log),
+    all: false,
+    logsMax: 1,
+  });
+  return moveOf({ ...(await context.poll()), members, diagnosis: diagnose({ members }) }, request);
 }
 
 /** Computes the preview from a snapshot of the cluster. Throws the same errors as `previewMove`. */
-export function moveOf(look: Look, { log, to }: MoveWish): MovePreview {
+export function moveOf(look: ClusterPoll, { log, to }: MoveRequest): MovePreview {
   const { members, diagnosis } = look;
   const known = diagnosis.logs.find(({ row }) => row.log === log);
   if (known === undefined)
@@ -43,7 +47,7 @@ export function moveOf(look: Look, { log, to }: MoveWish): MovePreview {
   const mayLead = from === 0 ? unreachable : [];
   return {
     changes: [
-      takeoverOf(from, to, mayLead.length === 0),
+      describeTakeover(from, to, mayLead.length === 0),
       text('It asks the acceptors for promises at a higher ballot. Proposals wait meanwhile.'),
       text('Chosen values, the acceptors and the losses that they survive stay as they are.'),
     ],
@@ -53,7 +57,7 @@ export function moveOf(look: Look, { log, to }: MoveWish): MovePreview {
   };
 }
 
-function learnerRisks({ members, voters }: Diagnosis, to: number): Told[] {
+function learnerRisks({ members, voters }: Diagnosis, to: number): Assessment[] {
   const learners = members.filter(({ place, absent }) => place.role === 'learner' && absent !== 'not asked');
   const areUnreachable = learners.length > 0 && learners.every(({ said }) => typeof said === 'string');
   if (!areUnreachable && !voters.proposers.some(({ id, lacksLearner }) => id === to && lacksLearner)) return [];
@@ -72,27 +76,31 @@ function learnerRisks({ members, voters }: Diagnosis, to: number): Told[] {
  * Moves the leadership if the cluster still matches the preview, and resolves with the new leader's id. The request to
  * the proposer is unconditional, so a change between the check and the move goes unnoticed.
  */
-export async function makeMove(setting: Setting, wish: MoveWish, previewed: MovePreview['previewed']): Promise<number> {
-  const { from, number } = (await previewMove(setting, wish)).previewed;
+export async function makeMove(
+  context: ConsoleContext,
+  request: MoveRequest,
+  previewed: MovePreview['previewed'],
+): Promise<number> {
+  const { from, number } = (await previewMove(context, request)).previewed;
   if (from !== previewed.from || number !== previewed.number)
     throw new SynodError(
       'ABORTED',
       `the cluster has changed since the preview: ${from === 0 ? 'no proposer that answers' : `proposer ${from}`} leads the log, in configuration ${number}. Preview the move again`,
     );
-  return (await askToLead(await patient(setting), wish.log, wish.to)).leader;
+  return (await askToLead(await withCallTimeout(context), request.log, request.to)).leader;
 }
 
-async function patient({ reach, patienceMs }: Setting): Promise<Reach> {
+async function withCallTimeout({ reach, callTimeoutMs: patienceMs }: ConsoleContext): Promise<Reach> {
   return { ...(await reach()), timeoutMs: patienceMs };
 }
 
-function takeoverOf(from: number, to: number, isKnown: boolean): Text {
+function describeTakeover(from: number, to: number, isKnown: boolean): Text {
   if (from !== 0) return text('Proposer {to} takes the log over from proposer {from}.', { to, from });
   const now = isKnown ? text('The log has no leader.') : text('No proposer that answers leads the log.');
   return text('{now} Proposer {to} becomes its leader.', { now, to });
 }
 
-function risksOf(target: Member, mayLead: readonly number[], look: Look): Told[] {
+function risksOf(target: Member, mayLead: readonly number[], look: ClusterPoll): Assessment[] {
   const { health, text: state } = stateOf(target, look);
   const standing = standingOf(look);
   return [

@@ -14,11 +14,11 @@ import { describeDownZone, describeZone, describeZones } from '../../../../share
 import { joinTexts, nameOf, verbatim } from '../../../../shared/ops/language.ts';
 import { whoOf } from '../../../../shared/ops/member.ts';
 import type { Certificate, ChangeProgress, MemberDetail, MemberRow, Members } from '../../api/members.ts';
-import type { Text, Told } from '../../api/protocol.ts';
+import type { Text, Assessment } from '../../api/protocol.ts';
 import { keyOf } from '../../api/overview.ts';
 import { LOGS_MAX } from '../overview/asker.ts';
-import { byKindAndName, countStores, firstOf, forPage, toldOf } from '../overview/draw.ts';
-import type { Look } from '../overview/live.ts';
+import { byKindAndName, countStores, firstOf, forPage, describeFinding } from '../overview/draw.ts';
+import type { ClusterPoll } from '../overview/live.ts';
 import { lossesNow, quorumsOf, verdict } from './quorums.ts';
 import type { Standing } from './quorums.ts';
 import { detailOf, rowOf } from './rows.ts';
@@ -31,11 +31,11 @@ export interface Facts {
   readonly certificates: ReadonlyMap<string, Certificate> | undefined;
 }
 
-export type Survey = Look & Facts;
+export type Survey = ClusterPoll & Facts;
 
 const LEADERS_MAX = 8;
 
-export function pictureOf(survey: Survey): Members {
+export function buildMembersView(survey: Survey): Members {
   const { members, diagnosis, overview, view, certificates } = survey;
   const standing = standingOf(survey);
   const rows = members.map((member) => rowOf(member, survey, certificates?.get(member.place.address)));
@@ -70,7 +70,7 @@ export function pictureOf(survey: Survey): Members {
  * Returns the details of the member with this name. `at` selects a standby by address; without it, a member takes
  * precedence over a standby with the same id.
  */
-export function memberIn(survey: Survey, name: string, at?: string): MemberDetail | null {
+export function findMemberDetail(survey: Survey, name: string, at?: string): MemberDetail | null {
   const named = survey.members.filter((each) => keyOf(whoOf(each)) === name);
   const member =
     named.find(({ place }) => place.address === at) ?? named.find(({ standby }) => standby === undefined) ?? named[0];
@@ -86,7 +86,7 @@ export function memberIn(survey: Survey, name: string, at?: string): MemberDetai
  * Returns which acceptors can vote. Undefined while that is unknown, or if the members report no quorum system or
  * conflicting ones.
  */
-export function standingOf({ diagnosis, overview }: Look): Standing | undefined {
+export function standingOf({ diagnosis, overview }: ClusterPoll): Standing | undefined {
   const { ids, quorum: system, voting, full } = diagnosis.voters;
   if (system === undefined || overview.quorum.health === 'unknown' || diagnosis.verdict.reason.code === 'too-few-asked')
     return undefined;
@@ -133,26 +133,29 @@ function changeOf(view: View): ChangeProgress {
   };
 }
 
-function copyingOf({ state, copied, logs }: MemberProgress): Told {
+function copyingOf({ state, copied, logs }: MemberProgress): Assessment {
   if (state === 'silent') return verdict('bad', text('does not answer on its disk'));
   if (state === 'waiting') return verdict('warn', text('does not take part yet'));
   if (logs === 0) return verdict('warn', text('is asking which logs to copy'));
   return verdict('warn', text('has copied {copied} of {logs} logs', { copied, logs }));
 }
 
-function remarksOf(rows: readonly MemberRow[], { diagnosis, view }: Survey): Told[] {
+function remarksOf(rows: readonly MemberRow[], { diagnosis, view }: Survey): Assessment[] {
   const noticed = diagnosis.findings
     .filter(({ reason }) => reason.code === 'versions-differ' || reason.code === 'journal-filling')
-    .map((finding): Told => ({ health: 'warn', text: toldOf(finding) }));
+    .map((finding): Assessment => ({ health: 'warn', text: describeFinding(finding) }));
   const expiring = nameOf(...rows.filter(({ certificate }) => (certificate?.verdict.health ?? 'good') !== 'good'));
   const proposed = view?.proposed && describeChange(view.history, view.proposed);
   return [
     proposed !== undefined &&
       verdict('warn', text('A further change has votes, and is not known to be agreed: {proposed}.', { proposed })),
     ...noticed,
-    ...diagnosis.downZones.map((zone): Told => ({ health: 'warn', text: describeDownZone(zone) })),
-    ...describeZones(diagnosis.zones.filter(({ risk }) => risk === '')).map((text): Told => ({ health: 'good', text })),
-    ...diagnosis.zones.flatMap((zone): Told[] =>
+    ...diagnosis.downZones.map((zone): Assessment => ({ health: 'warn', text: describeDownZone(zone) })),
+    ...describeZones(diagnosis.zones.filter(({ risk }) => risk === '')).map((text): Assessment => ({
+      health: 'good',
+      text,
+    })),
+    ...diagnosis.zones.flatMap((zone): Assessment[] =>
       zone.risk === '' ? [] : [{ health: 'warn', text: describeZone(zone) }],
     ),
     expiring.en !== '' && verdict('warn', text('Renew the certificates of {expiring}.', { expiring })),

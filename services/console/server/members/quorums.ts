@@ -3,7 +3,7 @@ import { bitCount, membersOf } from '../../../../shared/paxos/quorum/quorum.ts';
 import type { QuorumPhase, QuorumSystem } from '../../../../shared/paxos/quorum/quorum.ts';
 import { listText } from '../../../../shared/ops/language.ts';
 import type { Losses, Phase, Quorums, Seat } from '../../api/members.ts';
-import type { Health, Text, Told } from '../../api/protocol.ts';
+import type { Health, Text, Assessment } from '../../api/protocol.ts';
 import { text } from '../language.ts';
 
 /** The acceptors of the configuration at one moment. */
@@ -21,7 +21,7 @@ export interface Standing {
 /** Sets that one list shows. */
 const SHOWN_MAX = 12;
 
-export function verdict(health: Health, words: Text): Told {
+export function verdict(health: Health, words: Text): Assessment {
   return { health, text: words };
 }
 
@@ -82,7 +82,7 @@ function healthOf(standing: Standing): Health {
   return hasQuorum(standing, 'phase1') ? 'good' : 'warn';
 }
 
-function verdictOf(standing: Standing): Told {
+function verdictOf(standing: Standing): Assessment {
   const health = healthOf(standing);
   if (health === 'bad') return verdict('bad', text('No quorum: no write can be committed.'));
   if (health === 'warn') return verdict('warn', text('Logs with a leader go on, but no leader can be elected.'));
@@ -109,7 +109,7 @@ function verdictOf(standing: Standing): Told {
 }
 
 /** `mayLoseData`: this many machines may be all those whose learners hold the trimmed values. */
-function waysVerdict(healths: readonly Health[], mayLoseData: boolean): Told {
+function waysVerdict(healths: readonly Health[], mayLoseData: boolean): Assessment {
   const [good, warn] = [
     healths.filter((each) => each === 'good').length,
     healths.filter((each) => each === 'warn').length,

@@ -8,9 +8,9 @@ import { ROLES } from '../../../../shared/ops/endpoints.ts';
 import type { JournalStatus } from '../../../../shared/wire/gen/synod/v1/acceptor.ts';
 import type { Certificate, MemberDetail, MemberRow, QueueRow } from '../../api/members.ts';
 import type { Who } from '../../api/overview.ts';
-import type { Told } from '../../api/protocol.ts';
+import type { Assessment } from '../../api/protocol.ts';
 import { lagOf } from '../overview/draw.ts';
-import type { Look } from '../overview/live.ts';
+import type { ClusterPoll } from '../overview/live.ts';
 import { verdict } from './quorums.ts';
 import { text } from '../language.ts';
 
@@ -18,7 +18,7 @@ const NOTES_MAX = 8;
 /** The maximum number of links, and of queues, listed for one member. */
 const LISTED_MAX = 64;
 
-export function rowOf(member: Member, look: Look, certificate?: Certificate): MemberRow {
+export function rowOf(member: Member, look: ClusterPoll, certificate?: Certificate): MemberRow {
   const { place, id, said, standby } = member;
   const { role, address, lasting } = place;
   const own = { name: `${role}-${id}`, role, id, address, lasting, standby, state: stateOf(member, look) };
@@ -62,7 +62,10 @@ export function detailOf(row: MemberRow, { said }: Member): Omit<MemberDetail, '
  * Returns a member's state. The overview has one state per id and none for standbys, so standbys and the members that
  * they shadow are handled here.
  */
-export function stateOf({ place: { role }, id, said, standby }: Member, { members, overview }: Look): Told {
+export function stateOf(
+  { place: { role }, id, said, standby }: Member,
+  { members, overview }: ClusterPoll,
+): Assessment {
   const isDown = typeof said === 'string';
   if (standby !== undefined && isDown) return verdict('unknown', text('not a member'));
   if (standby === 'lost') return verdict('bad', text('lost its disk'));

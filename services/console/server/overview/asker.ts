@@ -14,7 +14,7 @@ export const LOGS_MAX = 100;
 /** How long a poll waits for a request that it has started. */
 const WAIT_MS = 3 * DEFAULT_TIMING.heartbeatMs;
 
-export class Asker {
+export class StatusPoller {
   readonly #ask: typeof askPlace;
   /** The members with a request in flight, as `ROLE ADDRESS`. */
   readonly #asking = new Set<string>();

@@ -28,7 +28,7 @@ import type {
   Overview,
   Quorum,
   Since,
-  Some,
+  ListHead,
   Trouble,
   Verdict,
   Who,
@@ -40,7 +40,7 @@ export const SHOWN = { troubles: 6, logs: 12, waits: 8, spans: 5, stores: 20 } a
 export const NOTHING = verbatim('');
 export const NO_ANSWER = text('no answer yet');
 
-export function firstOf<T>(all: readonly T[], max: number, total = all.length): Some<T> {
+export function firstOf<T>(all: readonly T[], max: number, total = all.length): ListHead<T> {
   return { shown: all.slice(0, max), total };
 }
 
@@ -53,17 +53,17 @@ export function byRoleAndId(a: Who, b: Who): number {
   return ROLE_ORDER.indexOf(a.role) - ROLE_ORDER.indexOf(b.role) || a.id - b.id;
 }
 
-export function wordsOf(finding: Finding<Reason>, part: keyof Words): Text {
+export function renderPart(finding: Finding<Reason>, part: keyof Words): Text {
   return inBoth((language) => render(finding, language)[part]);
 }
 
 /** Formats a finding as a paragraph: its title as a sentence, followed by its advice. */
-export function toldOf(finding: Finding<Reason>): Text {
-  return paragraph(titleAsSentence(finding), wordsOf(finding, 'advice'));
+export function describeFinding(finding: Finding<Reason>): Text {
+  return paragraph(titleAsSentence(finding), renderPart(finding, 'advice'));
 }
 
 function titleAsSentence(finding: Finding<Reason>): Text {
-  return sentence(wordsOf(finding, 'title'));
+  return sentence(renderPart(finding, 'title'));
 }
 
 /** Returns an identifier that stays the same while the finding lasts. */
@@ -81,10 +81,10 @@ export function troubleOf(finding: Finding, since: Since): Trouble {
     health: severity === 'error' ? 'bad' : 'warn',
     member,
     log: isOfLog ? reason.logs[0] : undefined,
-    label: wordsOf(finding, 'label'),
-    title: wordsOf(finding, 'title'),
+    label: renderPart(finding, 'label'),
+    title: renderPart(finding, 'title'),
     quote: said.replace(/(?<=[^.…])$/, '.'),
-    detail: wordsOf(finding, 'advice'),
+    detail: renderPart(finding, 'advice'),
     ...since,
   };
 }
@@ -128,7 +128,7 @@ export function bannerOf(
   const { code } = verdict.reason;
   if (code === 'pending') {
     const title = text('Checking whether clients can read and write');
-    return { health: 'unknown', canDecide, title, why: toldOf(verdict) };
+    return { health: 'unknown', canDecide, title, why: describeFinding(verdict) };
   }
   // These findings are not caused by a particular member, so they are not in `troubles`.
   const caveats = findings.filter(
@@ -136,7 +136,7 @@ export function bannerOf(
   );
   const isOk = code === 'ok';
   const only = troubles.length === 1 ? troubles[0] : undefined;
-  const rest = isOk ? summarize(troubles) : wordsOf(verdict, 'label');
+  const rest = isOk ? summarize(troubles) : renderPart(verdict, 'label');
   const link = isOk ? text(', but ') : text(': ');
   const faults = isOk ? [] : findings.filter(({ reason }) => reason.code === 'faults-injected');
   const isWell = rest === undefined && caveats.length === 0;
@@ -145,8 +145,8 @@ export function bannerOf(
     canDecide,
     title: capitalize(rest === undefined ? ACCESS_WORDS[access] : joinTexts([ACCESS_WORDS[access], rest], link)),
     why: paragraph(
-      isOk ? quorum.words : toldOf(verdict),
-      ...caveats.map(toldOf),
+      isOk ? quorum.words : describeFinding(verdict),
+      ...caveats.map(describeFinding),
       ...faults.map(titleAsSentence),
       // If the only problem concerns no member (an old backup, for example), give its advice instead of a member to
       // look at.
@@ -174,7 +174,7 @@ function lookAt(troubles: readonly Trouble[]): Text {
 export function quorumOf({ voters, members, verdict }: Diagnosis): Quorum {
   const { votes } = voters;
   if (ofRole('acceptor', members).some(({ isPending }) => isPending))
-    return { health: 'unknown', ...votes, words: toldOf(verdict) };
+    return { health: 'unknown', ...votes, words: describeFinding(verdict) };
   if (voters.quorum === undefined) {
     const words = text('The members do not agree on a quorum system.');
     return { health: 'unknown', ...votes, words };

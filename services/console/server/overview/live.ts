@@ -40,7 +40,7 @@ import {
 } from './draw.ts';
 import { text } from '../language.ts';
 
-export interface Look {
+export interface ClusterPoll {
   /** Every process that was polled, including standbys. */
   readonly members: readonly Member[];
   readonly diagnosis: Diagnosis;
@@ -49,7 +49,7 @@ export interface Look {
 }
 
 /** State carried from one poll to the next. Entries for anything that a poll no longer sees are dropped. */
-interface Memory {
+interface PollHistory {
   readonly atMs: number;
   /** When each finding or wait began, by its key. */
   readonly since: Map<string, Since>;
@@ -62,9 +62,9 @@ interface Memory {
 }
 
 export class Live {
-  #last: Memory | undefined;
+  #last: PollHistory | undefined;
 
-  look(all: readonly Member[], notFound: ReadonlyMap<RoleName, Error>, atMs: number): Look {
+  look(all: readonly Member[], notFound: ReadonlyMap<RoleName, Error>, atMs: number): ClusterPoll {
     // Discard the previous poll if it is too old: problems may have ended and begun again in between.
     const last = this.#last && atMs - this.#last.atMs <= 2 * DEFAULT_TIMING.callMs ? this.#last : undefined;
     const then = last?.chosen.findLast((look) => look.atMs <= atMs - LAG_MS);
@@ -77,7 +77,14 @@ export class Live {
     const { members, logs, hearings, findings, storeNames } = diagnosis;
     const slots = new Map(logs.map(({ row, chosen }) => [row.log, chosen]));
     const chosen = [...(last?.chosen ?? []).filter((look) => look.atMs >= (then?.atMs ?? 0)), { atMs, slots }];
-    const next: Memory = { atMs, since: new Map(), leaders: new Map(), predecessors: new Map(), storeNames, chosen };
+    const next: PollHistory = {
+      atMs,
+      since: new Map(),
+      leaders: new Map(),
+      predecessors: new Map(),
+      storeNames,
+      chosen,
+    };
     this.#last = next;
 
     /**
@@ -120,8 +127,8 @@ export class Live {
 /** Builds a log's row, and records its leader in `next`. */
 function lineOf(
   { row: { log, ballot }, state, leader, chosen }: LogHealth,
-  last: Memory | undefined,
-  next: Memory,
+  last: PollHistory | undefined,
+  next: PollHistory,
 ): LogLine {
   const known = last?.leaders.get(log);
   const current = leader ?? known;
@@ -180,7 +187,7 @@ function logsBeyond({ said }: Member): number {
   return typeof said !== 'string' && said.logs.length >= LOGS_MAX ? said.status.logs : 0;
 }
 
-function waitsOf(member: Member, storeNames: Memory['storeNames'], since: (key: string) => Since): Wait[] {
+function waitsOf(member: Member, storeNames: PollHistory['storeNames'], since: (key: string) => Since): Wait[] {
   return (typeof member.said === 'string' ? [] : waiting(member.said)).map(({ at, ...wait }) => {
     const key = `${keyOf(whoOf(member))} ${at} ${wait.log}`;
     return { ...wait, store: storeNames.get(wait.log), key, member: whoOf(member), ...since(`wait ${key}`) };

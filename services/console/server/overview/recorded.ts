@@ -4,7 +4,7 @@ import { formatBallot } from '../../../../shared/paxos/ballot.ts';
 import type { Recording } from '../../../../shared/ops/trace/recording.ts';
 import { msText, quoted } from '../../../../shared/ops/language.ts';
 import { isSame } from '../../../../shared/ops/member.ts';
-import { linkFindings, talk } from '../../../../shared/ops/diagnosis/links.ts';
+import { linkFindings, exchangeMessages } from '../../../../shared/ops/diagnosis/links.ts';
 import type { Hearing } from '../../../../shared/ops/diagnosis/links.ts';
 import { isProbeLog } from '../../../../shared/base/limits.ts';
 import { DEFAULT_TIMING } from '../../../../shared/base/timing.ts';
@@ -23,7 +23,7 @@ const LOST_MIN = 3;
 const MEMBERS_MAX = 50;
 
 /** The state of one direction of the link between two members. */
-interface Way {
+interface LinkDirection {
   isHeard: boolean;
   /** The number of messages sent since the last one arrived. `lostAtMs` is when the first of them was sent. */
   lost: number;
@@ -113,8 +113,8 @@ function quorumOf(states: readonly MemberState[]): Quorum {
 }
 
 function hearingsOf(events: readonly Event[], members: readonly Who[], atMs: number): Hearing[] {
-  const ways = new Map<string, Way>();
-  const wayOf = (from: Who, to: Who): Way => {
+  const ways = new Map<string, LinkDirection>();
+  const wayOf = (from: Who, to: Who): LinkDirection => {
     const key = `${keyOf(from)} ${keyOf(to)}`;
     return ways.getOrInsert(key, { isHeard: false, lost: 0, lostAtMs: 0 });
   };
@@ -137,7 +137,7 @@ function hearingsOf(events: readonly Event[], members: readonly Who[], atMs: num
       return { from, to, state: 'unheard', forMs: atMs - lostAtMs };
     return { from, to, state: isHeard ? 'heard' : 'unknown' };
   };
-  return members.flatMap((from) => members.filter((to) => talk(from, to)).map((to) => between(from, to)));
+  return members.flatMap((from) => members.filter((to) => exchangeMessages(from, to)).map((to) => between(from, to)));
 }
 
 function linesOf(events: readonly Event[]): LogLine[] {

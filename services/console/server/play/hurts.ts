@@ -14,9 +14,9 @@ import { actionText, peersText } from '../../../../shared/wire/codec/fault.ts';
 import { keyOf } from '../../api/overview.ts';
 import type { Who } from '../../api/overview.ts';
 import { DELAY_MS, FAULT_MINUTES } from '../../api/play.ts';
-import type { FaultLine, Hurt, MemberHurt } from '../../api/play.ts';
-import type { Processes, Setting } from '../route.ts';
-import { hurtOf, idOf, lineOfHurt } from './words.ts';
+import type { FaultLine, FaultSpec, MemberFaultKind } from '../../api/play.ts';
+import type { Processes, ConsoleContext } from '../route.ts';
+import { parseFaultId, formatFaultId, toFaultLine } from './words.ts';
 import { text } from '../language.ts';
 
 const FAULT_MS = FAULT_MINUTES * 60_000;
@@ -25,10 +25,10 @@ const STATUS = { all: false, logsMax: 0 };
 /** The part of the usual time limit that a member gets when the console stops, so that a failure is logged within --stop-grace. */
 const STOP_PART = 1 / 8;
 
-export interface Look {
+export interface FaultList {
   readonly faults: readonly FaultLine[];
   /** The members that run without the setting `faults`. */
-  readonly unwilling: readonly Who[];
+  readonly disabled: readonly Who[];
   /** The members that may run, and did not list their faults. Of these, `faults` has only what this console injected. */
   readonly unreachable: readonly Who[];
 }
@@ -38,22 +38,25 @@ type Runner = Place & { readonly isStandby: boolean };
 
 type Listed = readonly Fault[] | 'unwilling' | 'unreachable';
 
-export class Hurts {
-  readonly #setting: Setting;
+export class FaultInjector {
+  readonly #context: ConsoleContext;
   readonly #ask: typeof askPlace;
   /** Of paused and killed members, by the id of the fault. */
   readonly #revivals = new Map<string, { readonly atMs: number; readonly timer: NodeJS.Timeout }>();
   /** The faults of messages that this console injected and does not know to be healed, by id: one for each kind and member or link. */
-  readonly #made = new Map<string, { readonly hurt: Hurt; readonly place: Place; readonly endsAtMs: number }>();
+  readonly #injected = new Map<
+    string,
+    { readonly hurt: FaultSpec; readonly place: Place; readonly endsAtMs: number }
+  >();
 
-  constructor(setting: Setting, ask = askPlace) {
-    this.#setting = setting;
+  constructor(context: ConsoleContext, ask = askPlace) {
+    this.#context = context;
     this.#ask = ask;
   }
 
   /** `timeoutMs`: for each member's list. Default: that of a look. */
-  async look(timeoutMs?: number): Promise<Look> {
-    const [reach, signalled] = await Promise.all([this.#setting.reach(), this.#signalled()]);
+  async look(timeoutMs?: number): Promise<FaultList> {
+    const [reach, signalled] = await Promise.all([this.#context.reach(), this.#signalled()]);
     const lists = new Map<string, Listed>();
     const members = await this.#members(reach, signalled, async (place) => {
       lists.set(place.address, await listOf(place, timeoutMs ?? reach.timeoutMs, reach));
@@ -62,21 +65,21 @@ export class Hurts {
     const unwilling: Place[] = [];
     const unreachable: Place[] = [];
     for (const place of members) {
-      const listed = lists.get(place.address) ?? (has(signalled, 'pause', place) ? 'unreachable' : []);
+      const listed = lists.get(place.address) ?? (hasFault(signalled, 'pause', place) ? 'unreachable' : []);
       if (place.isStandby && typeof listed === 'string') continue;
       if (listed === 'unwilling') unwilling.push(place);
       else if (listed === 'unreachable') unreachable.push(place);
       else for (const fault of listed) if (!lines.has(fault.id)) lines.set(fault.id, lineOf(fault, place));
     }
-    for (const [id, { hurt, place, endsAtMs }] of this.#made)
-      if (endsAtMs < Date.now()) this.#made.delete(id);
+    for (const [id, { hurt, place, endsAtMs }] of this.#injected)
+      if (endsAtMs < Date.now()) this.#injected.delete(id);
       else if (unreachable.some(({ address }) => address === place.address))
-        lines.set(id, lineOfHurt(hurt, secondsUntil(endsAtMs)));
-    return { faults: [...lines.values()], unwilling, unreachable };
+        lines.set(id, toFaultLine(hurt, secondsUntil(endsAtMs)));
+    return { faults: [...lines.values()], disabled: unwilling, unreachable };
   }
 
-  async make(hurt: Hurt): Promise<void> {
-    const [reach, signalled] = await Promise.all([this.#setting.reach(), this.#signalled()]);
+  async inject(hurt: FaultSpec): Promise<void> {
+    const [reach, signalled] = await Promise.all([this.#context.reach(), this.#signalled()]);
     const members = await this.#members(reach, signalled);
     const placeOf = (who: Who): Place => {
       const place = members.find((each) => !each.isStandby && keyOf(each) === keyOf(who));
@@ -85,7 +88,7 @@ export class Hurts {
     };
     const place = placeOf(hurt.member);
     if ('to' in hurt) placeOf(hurt.to);
-    const { patienceMs: timeoutMs } = this.#setting;
+    const { callTimeoutMs: timeoutMs } = this.#context;
     // The id of a member that missed the look is only what the others say of its address.
     const { id: own, said, deniesCaller } = await this.#asked(place, { ...reach, timeoutMs }, signalled);
     if (typeof said === 'string' && deniesCaller === true) throw new SynodError('FAILED_PRECONDITION', said);
@@ -100,8 +103,8 @@ export class Hurts {
       throw new SynodError('FAILED_PRECONDITION', `${nameOf(place).en} does not support faults: choose another member`);
     });
     if (hurt.kind === 'pause' || hurt.kind === 'kill') return this.#signal(hurt.member, hurt.kind);
-    const id = idOf(hurt);
-    this.#made.set(id, { hurt, place, endsAtMs: Date.now() + FAULT_MS });
+    const id = formatFaultId(hurt);
+    this.#injected.set(id, { hurt, place, endsAtMs: Date.now() + FAULT_MS });
     // One end is enough to cut a link, and makes the request all or nothing.
     await faults.add(place.address, { id, forMs: FAULT_MS, ...faultOf(hurt) }, timeoutMs, reach.tls);
   }
@@ -114,33 +117,33 @@ export class Hurts {
     const signalled = (await this.#signalled()).filter(({ id }) => ids?.includes(id) ?? true);
     // First, because a paused member cannot heal its other faults.
     for (const { id, hurt } of signalled) if (hurt !== null) await this.#revive(id, hurt.member);
-    const ofMessages = ids?.filter((id) => !['pause', 'kill'].includes(hurtOf(id)?.kind ?? ''));
+    const ofMessages = ids?.filter((id) => !['pause', 'kill'].includes(parseFaultId(id)?.kind ?? ''));
     return (await this.#healMessages(ofMessages)) || signalled.length > 0;
   }
 
   /** Heals what this console has done. `isStopping`: its processes may stop with it, so none is started again. Returns as `heal`. */
   async undo(isStopping = false): Promise<boolean> {
-    if (!isStopping) return this.heal([...this.#made.keys(), ...this.#revivals.keys()]);
+    if (!isStopping) return this.heal([...this.#injected.keys(), ...this.#revivals.keys()]);
     for (const { timer } of this.#revivals.values()) clearTimeout(timer);
-    if (this.#made.size === 0) return false;
+    if (this.#injected.size === 0) return false;
     for (const { id, hurt } of await this.#signalled()) if (hurt?.kind === 'pause') await this.#revive(id, hurt.member);
-    return this.#healMessages([...this.#made.keys()], Math.ceil(this.#setting.patienceMs * STOP_PART));
+    return this.#healMessages([...this.#injected.keys()], Math.ceil(this.#context.callTimeoutMs * STOP_PART));
   }
 
-  async #healMessages(ids: readonly string[] | undefined, timeoutMs = this.#setting.patienceMs): Promise<boolean> {
+  async #healMessages(ids: readonly string[] | undefined, timeoutMs = this.#context.callTimeoutMs): Promise<boolean> {
     if (ids?.length === 0) return false;
-    const [reach, signalled] = await Promise.all([this.#setting.reach(), this.#signalled()]);
-    const made = [...this.#made].filter(([id]) => ids?.includes(id) ?? true);
+    const [reach, signalled] = await Promise.all([this.#context.reach(), this.#signalled()]);
+    const made = [...this.#injected].filter(([id]) => ids?.includes(id) ?? true);
     // Anybody may have a fault that somebody else injected.
     const others = made.length === ids?.length ? [] : await this.#members(reach, signalled);
     const places = [...others, ...made.map(([, { place }]) => place)];
     const failed: string[] = [];
     const heal = async (place: Place): Promise<number> => {
       try {
-        if (has(signalled, 'pause', place)) throw new Error('it is paused');
+        if (hasFault(signalled, 'pause', place)) throw new Error('it is paused');
         return (await faults.heal(place.address, ids, timeoutMs, reach.tls)).length;
       } catch (error) {
-        if (!isUnwilling(error) && !lacksFaults(error) && !isDown(error)) throw error;
+        if (!areFaultsDisabled(error) && !lacksFaults(error) && !isDown(error)) throw error;
         return 0;
       }
     };
@@ -150,7 +153,7 @@ export class Hurts {
         heal(place).then(
           (count) => {
             healed += count;
-            for (const [id, each] of made) if (each.place.address === place.address) this.#made.delete(id);
+            for (const [id, each] of made) if (each.place.address === place.address) this.#injected.delete(id);
           },
           (error: unknown) => void failed.push(`${nameOf(place).en} (${messageOf(error)})`),
         ),
@@ -163,11 +166,11 @@ export class Hurts {
 
   async #signal(member: Who, kind: 'pause' | 'kill'): Promise<void> {
     await this.#processes().signal(member.role, member.id, kind);
-    const id = idOf({ kind, member });
+    const id = formatFaultId({ kind, member });
     clearTimeout(this.#revivals.get(id)?.timer);
     const timer = setTimeout(() => {
       this.heal([id]).catch((error: unknown) =>
-        this.#setting.log.warn({ id, why: messageOf(error) }, 'a fault is not healed'),
+        this.#context.log.warn({ id, why: messageOf(error) }, 'a fault is not healed'),
       );
     }, FAULT_MS).unref();
     this.#revivals.set(id, { atMs: Date.now() + FAULT_MS, timer });
@@ -180,7 +183,7 @@ export class Hurts {
   }
 
   #processes(): Processes {
-    const { processes } = this.#setting;
+    const { processes } = this.#context;
     if (processes !== undefined) return processes;
     throw new SynodError(
       'FAILED_PRECONDITION',
@@ -189,10 +192,10 @@ export class Hurts {
   }
 
   async #signalled(): Promise<FaultLine[]> {
-    return ((await this.#setting.processes?.hurt()) ?? []).map(({ role, id: number, what }) => {
+    return ((await this.#context.processes?.listFaulted()) ?? []).map(({ role, id: number, what }) => {
       const hurt = { kind: what, member: { role, id: number } };
-      const atMs = this.#revivals.get(idOf(hurt))?.atMs;
-      return lineOfHurt(hurt, atMs === undefined ? null : secondsUntil(atMs));
+      const atMs = this.#revivals.get(formatFaultId(hurt))?.atMs;
+      return toFaultLine(hurt, atMs === undefined ? null : secondsUntil(atMs));
     });
   }
 
@@ -221,11 +224,11 @@ export class Hurts {
 
 /** A paused member takes a connection and never answers, which would hold up every look. */
 function canAnswer(place: Place, signalled: readonly FaultLine[]): boolean {
-  return place.listening && !has(signalled, 'pause', place);
+  return place.listening && !hasFault(signalled, 'pause', place);
 }
 
-export function has(lines: readonly FaultLine[], kind: MemberHurt, member: Who): boolean {
-  return lines.some(({ id }) => id === idOf({ kind, member }));
+export function hasFault(lines: readonly FaultLine[], kind: MemberFaultKind, member: Who): boolean {
+  return lines.some(({ id }) => id === formatFaultId({ kind, member }));
 }
 
 function secondsUntil(atMs: number): number {
@@ -236,14 +239,14 @@ async function listOf({ address }: Place, timeoutMs: number, { tls }: Reach): Pr
   try {
     return (await faults.list(address, timeoutMs, tls)).faults;
   } catch (error) {
-    if (isUnwilling(error)) return 'unwilling';
+    if (areFaultsDisabled(error)) return 'unwilling';
     if (lacksFaults(error) || isDown(error)) return [];
     if (error instanceof ClientError && isTransient(error)) return 'unreachable';
     throw error;
   }
 }
 
-function faultOf(hurt: Hurt): NewFault {
+function faultOf(hurt: FaultSpec): NewFault {
   if ('to' in hurt)
     return { action: { kind: 'cut' }, peers: [hurt.to], direction: hurt.kind === 'cut' ? 'both' : 'out' };
   return hurt.kind === 'delay'
@@ -254,16 +257,16 @@ function faultOf(hurt: Hurt): NewFault {
 const WAYS: Readonly<Record<FaultDirection, string>> = { in: 'from', out: 'to', both: 'from and to' };
 
 function lineOf({ id, action, peers, direction, forMs }: Fault, at: Who): FaultLine {
-  const hurt = hurtOf(id);
+  const hurt = parseFaultId(id);
   const secondsLeft = forMs === 0 ? null : Math.ceil(forMs / 1_000);
-  if (hurt !== null) return lineOfHurt(hurt, secondsLeft);
+  if (hurt !== null) return toFaultLine(hurt, secondsLeft);
   const member = nameOf(at);
   const quote = `${id}: ${actionText(action)} ${WAYS[direction]} ${peersText(peers.slice(0, 16))}`;
   return { id, hurt, text: text('a fault at {member}', { member }), quote, cuts: [], secondsLeft };
 }
 
 /** Faults are switched off there. */
-function isUnwilling(error: unknown): boolean {
+function areFaultsDisabled(error: unknown): boolean {
   return error instanceof ClientError && error.code === 'FAILED_PRECONDITION';
 }
 

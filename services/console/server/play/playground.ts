@@ -7,39 +7,39 @@ import { DEFAULT_TIMING } from '../../../../shared/base/timing.ts';
 import { withPresentAcceptors } from '../../../../shared/ops/gather.ts';
 import { nameOf, verbatim } from '../../../../shared/ops/language.ts';
 import type { Who } from '../../api/overview.ts';
-import { BEATS_MAX } from '../../api/play.ts';
-import type { Beat, Hurt, Playground, TaskStep, TourName } from '../../api/play.ts';
-import type { Text, Told } from '../../api/protocol.ts';
+import { SAMPLES_MAX } from '../../api/play.ts';
+import type { ProbeSample, FaultSpec, Playground, TaskStep, TourName } from '../../api/play.ts';
+import type { Text, Assessment } from '../../api/protocol.ts';
 import { forPage } from '../overview/draw.ts';
 import { lastKnown } from '../polled.ts';
-import type { Setting } from '../route.ts';
-import { Hurts } from './hurts.ts';
-import type { Look } from './hurts.ts';
+import type { ConsoleContext } from '../route.ts';
+import { FaultInjector } from './hurts.ts';
+import type { FaultList } from './hurts.ts';
 import { probe } from './probe.ts';
-import { hintOf, outcomeOf, seatsOf, stepAfter } from './task.ts';
-import type { Seats } from './task.ts';
-import { healedText, hurtOf, hurtText } from './words.ts';
+import { hintOf, outcomeOf, toTaskCluster, stepAfter } from './task.ts';
+import type { TaskCluster } from './task.ts';
+import { healedText, parseFaultId, faultText } from './words.ts';
 import { memo } from '../../../../shared/process/memo.ts';
 import { text } from '../language.ts';
 
 const STORY_MAX = 30;
 const FAULTS_MAX = 100;
 
-export class Ground {
-  readonly #setting: Setting;
-  readonly #hurts: Hurts;
-  #look: () => Promise<Look>;
+export class SharedPlayground {
+  readonly #context: ConsoleContext;
+  readonly #faults: FaultInjector;
+  #look: () => Promise<FaultList>;
   /** The state of the acceptors when a page last requested it. */
-  #seats: Seats | undefined;
+  #cluster: TaskCluster | undefined;
   /**
    * Whether `#seats` is newer than the last action. Probe samples are explained only while it is, since older data
    * would give a wrong explanation.
    */
-  #seen: 'fresh' | 'acting' | 'stale' = 'fresh';
+  #freshness: 'fresh' | 'acting' | 'stale' = 'fresh';
   #probing: AbortController | undefined;
-  #beats: Beat[] = [];
+  #samples: ProbeSample[] = [];
   #step: TaskStep = 'spare';
-  #outcome: Told = { health: 'unknown', text: text('No value is proposed yet.') };
+  #outcome: Assessment = { health: 'unknown', text: text('No value is proposed yet.') };
   #story: Playground['story'] = [];
   /**
    * When the last action happened. The first probe result after an action is added to the history even if it is
@@ -47,35 +47,35 @@ export class Ground {
    */
   #actedAtMs: number | undefined;
 
-  constructor(setting: Setting) {
-    this.#setting = setting;
-    this.#hurts = new Hurts(setting);
+  constructor(context: ConsoleContext) {
+    this.#context = context;
+    this.#faults = new FaultInjector(context);
     this.#look = this.#newLook();
   }
 
   /** Returns the playground's current state. `tour` is the running tour, during which manual faults are refused. */
   async show(tour: TourName | null): Promise<Playground> {
     const look = this.#look;
-    const { faults, unwilling, unreachable } = await look();
-    const { overview } = await this.#setting.look();
-    const seats = seatsOf(overview, faults);
+    const { faults, disabled: unwilling, unreachable } = await look();
+    const { overview } = await this.#context.poll();
+    const seats = toTaskCluster(overview, faults);
     if (look === this.#look) {
-      this.#seats = seats;
-      if (this.#seen === 'stale') this.#seen = 'fresh';
+      this.#cluster = seats;
+      if (this.#freshness === 'stale') this.#freshness = 'fresh';
     }
     const names = nameOf(...unreachable);
     return {
       overview: forPage(overview),
       refusal: refusalOf(unwilling, tour !== null),
       tour,
-      hasProcesses: this.#setting.processes !== undefined,
+      hasProcesses: this.#context.processes !== undefined,
       faults: faults.slice(0, FAULTS_MAX),
       faultsOmitted: Math.max(0, faults.length - FAULTS_MAX),
       faultsUnknown:
         unreachable.length === 0 ? null : text('No answer from {names}: faults there are not known.', { names }),
       acceptors: seats.acceptors,
       isProbing: this.#probing !== undefined,
-      beats: this.#beats,
+      beats: this.#samples,
       step: this.#step,
       hint: hintOf(this.#step, seats),
       outcome: this.#outcome,
@@ -85,7 +85,7 @@ export class Ground {
 
   /** Throws unless every member responds and reports no injected fault. */
   async requireNoFault(): Promise<void> {
-    const { faults, unreachable } = await this.#hurts.look(this.#setting.patienceMs);
+    const { faults, unreachable } = await this.#faults.look(this.#context.callTimeoutMs);
     const [fault] = faults;
     if (fault !== undefined)
       throw new SynodError(
@@ -97,24 +97,24 @@ export class Ground {
   }
 
   async start(): Promise<void> {
-    const reach = await withPresentAcceptors(await this.#setting.reach(), { standbys: false });
+    const reach = await withPresentAcceptors(await this.#context.reach(), { standbys: false });
     // On a restart, heal the console's faults, because the task's first step needs all acceptors up.
     if (this.#probing !== undefined) await this.#undo();
     this.#step = 'spare';
     if (this.#probing !== undefined) return;
     const probing = new AbortController();
     this.#probing = probing;
-    this.#beats = [];
+    this.#samples = [];
     this.#actedAtMs = 0;
-    const signal = AbortSignal.any([probing.signal, this.#setting.stopping]);
-    probe(reach, { signal, onBeat: (beat) => this.#beat(beat) }).catch((error: unknown) => {
+    const signal = AbortSignal.any([probing.signal, this.#context.stopping]);
+    probe(reach, { signal, onSample: (sample) => this.#onSample(sample) }).catch((error: unknown) => {
       this.stopProbe();
       this.#outcome = {
         health: 'bad',
         text: text('The console cannot propose values.'),
         quote: messageOf(error),
       };
-      this.#tell(this.#outcome);
+      this.#addToStory(this.#outcome);
     });
   }
 
@@ -127,7 +127,7 @@ export class Ground {
       health: 'unknown',
       text: text('The console has stopped proposing values.'),
     };
-    this.#tell(this.#outcome);
+    this.#addToStory(this.#outcome);
   }
 
   /** Stops the probe and heals the console's faults. `isStopping` is true when the console itself is shutting down. */
@@ -137,67 +137,67 @@ export class Ground {
   }
 
   async #undo(isStopping = false): Promise<void> {
-    if (await this.#change(this.#hurts.undo(isStopping))) this.#acted(text('Healed: the faults of this console.'));
+    if (await this.#change(this.#faults.undo(isStopping))) this.#acted(text('Healed: the faults of this console.'));
   }
 
-  async hurt(hurt: Hurt): Promise<void> {
-    await this.#change(this.#hurts.make(hurt));
-    const fault = hurtText(hurt);
+  async inject(hurt: FaultSpec): Promise<void> {
+    await this.#change(this.#faults.inject(hurt));
+    const fault = faultText(hurt);
     this.#acted(text('Fault: {fault}.', { fault }));
   }
 
   async heal(id: string | undefined): Promise<void> {
-    const wasInForce = await this.#change(this.#hurts.heal(id === undefined ? undefined : [id]));
+    const wasInForce = await this.#change(this.#faults.heal(id === undefined ? undefined : [id]));
     if (!wasInForce) return;
-    const hurt = id === undefined ? null : hurtOf(id);
+    const hurt = id === undefined ? null : parseFaultId(id);
     const fault = hurt === null ? (id === undefined ? text('all faults') : verbatim(id)) : healedText(hurt);
     this.#acted(text('Healed: {fault}.', { fault }));
   }
 
   async #change<T>(act: Promise<T>): Promise<T> {
-    this.#seen = 'acting';
+    this.#freshness = 'acting';
     try {
       return await act;
     } finally {
-      this.#seen = 'stale';
+      this.#freshness = 'stale';
       this.#look = this.#newLook();
     }
   }
 
   #acted(what: Text): void {
     this.#actedAtMs = Date.now();
-    this.#tell({ health: 'unknown', text: what });
+    this.#addToStory({ health: 'unknown', text: what });
   }
 
-  #beat(beat: Beat): void {
-    this.#beats = [...this.#beats, beat].slice(-BEATS_MAX);
-    if (this.#seen !== 'fresh' || this.#seats === undefined) return;
-    const outcome = outcomeOf(beat, this.#seats);
+  #onSample(sample: ProbeSample): void {
+    this.#samples = [...this.#samples, sample].slice(-SAMPLES_MAX);
+    if (this.#freshness !== 'fresh' || this.#cluster === undefined) return;
+    const outcome = outcomeOf(sample, this.#cluster);
     // Only a value proposed after the action shows the action's effect.
     const isAnswer =
-      this.#actedAtMs !== undefined && beat.atMs - beat.waitedMs > this.#actedAtMs + DEFAULT_TIMING.tickMs / 2;
+      this.#actedAtMs !== undefined && sample.atMs - sample.waitedMs > this.#actedAtMs + DEFAULT_TIMING.tickMs / 2;
     // For a stuck value, compare the texts: the reported cause can change while it stays stuck.
     const isNews =
       outcome.health === 'bad' ? outcome.text.en !== this.#outcome.text.en : outcome.health !== this.#outcome.health;
     if (isAnswer || isNews) {
-      this.#tell(outcome);
+      this.#addToStory(outcome);
       this.#actedAtMs = undefined;
     }
     this.#outcome = outcome;
-    this.#step = stepAfter(this.#step, beat, this.#seats);
+    this.#step = stepAfter(this.#step, sample, this.#cluster);
   }
 
-  #tell(told: Told): void {
+  #addToStory(told: Assessment): void {
     const number = (this.#story[0]?.number ?? 0) + 1;
     this.#story = [{ ...told, number, atMs: Date.now() }, ...this.#story].slice(0, STORY_MAX);
   }
 
-  #newLook(): () => Promise<Look> {
+  #newLook(): () => Promise<FaultList> {
     return lastKnown(
       // A hanging member delays the list of faults. Reuse a list up to this old, so that the overview in the same feed
       // keeps updating.
       DEFAULT_TIMING.callMs,
-      memo(() => this.#hurts.look(), DEFAULT_TIMING.tickMs),
+      memo(() => this.#faults.look(), DEFAULT_TIMING.tickMs),
     );
   }
 }

@@ -13,9 +13,9 @@ import type { RetentionCommand, RetentionResult } from '../../../../shared/machi
 import { realClock } from '../../../../shared/process/clock.ts';
 import type { Reach } from '../../../../shared/ops/reach.ts';
 import { FAULT_MINUTES, PROBE_LOG, PROBE_SLOTS } from '../../api/play.ts';
-import type { Beat } from '../../api/play.ts';
+import type { ProbeSample } from '../../api/play.ts';
 
-const BEAT_MS = 1_000;
+const SAMPLE_MS = 1_000;
 /** The number of recent slots whose voters are remembered. */
 const SLOTS_MAX = 16;
 /** The proposal timeout. It is longer than a fault lasts, so a stuck value is chosen once the fault expires. */
@@ -23,14 +23,14 @@ const PROPOSE_MS = 2 * FAULT_MINUTES * 60_000;
 
 export interface ProbeOptions {
   readonly signal: AbortSignal;
-  readonly onBeat: (beat: Beat) => void;
+  readonly onSample: (sample: ProbeSample) => void;
 }
 
 /** The ids of the acceptors that voted, by slot. */
 type Votes = Map<number, Set<number>>;
 
 /** Runs the probe until the signal aborts. Rejects if the cluster refuses a value or the log's retention limit. */
-export async function probe(reach: Reach, { signal: given, onBeat }: ProbeOptions): Promise<void> {
+export async function probe(reach: Reach, { signal: given, onSample: onBeat }: ProbeOptions): Promise<void> {
   const addresses = (role: 'proposer' | 'learner'): string[] => reach.endpoints.of(role).map(({ address }) => address);
   const client = connect({ proposers: addresses('proposer'), learners: addresses('learner'), tls: reach.tls });
   const over = new AbortController();
@@ -38,8 +38,8 @@ export async function probe(reach: Reach, { signal: given, onBeat }: ProbeOption
   const votes: Votes = new Map();
   const beats = async (): Promise<void> => {
     for (let value = 1; !signal.aborted; value++) {
-      const rest = sleep(realClock, BEAT_MS, signal);
-      await proposeOne(client, value, votes, { signal, onBeat });
+      const rest = sleep(realClock, SAMPLE_MS, signal);
+      await proposeOne(client, value, votes, { signal, onSample: onBeat });
       await rest;
     }
   };
@@ -54,16 +54,16 @@ export async function probe(reach: Reach, { signal: given, onBeat }: ProbeOption
 }
 
 async function proposeOne(client: SynodClient, value: number, votes: Votes, options: ProbeOptions): Promise<void> {
-  const { signal, onBeat } = options;
+  const { signal, onSample: onBeat } = options;
   const began = performance.now();
   const voters = new Set<number>();
-  const beat = (slot: number | null, waitedMs: number): void => {
+  const sample = (slot: number | null, waitedMs: number): void => {
     if (!signal.aborted) onBeat({ atMs: Date.now(), value, slot, voters: [...voters].sort((a, b) => a - b), waitedMs });
   };
   const onProgress = (progress: Progress): void => {
     if (progress.kind === 'accepted') voters.add(progress.acceptor);
   };
-  const stuck = setInterval(() => beat(null, performance.now() - began), BEAT_MS);
+  const stuck = setInterval(() => sample(null, performance.now() - began), SAMPLE_MS);
   const { slot } = await client
     .propose(PROBE_LOG, `probe ${value}`, { signal, onProgress, timeoutMs: PROPOSE_MS })
     .finally(() => clearInterval(stuck));
@@ -71,7 +71,7 @@ async function proposeOne(client: SynodClient, value: number, votes: Votes, opti
   // The response arrives as soon as a quorum has voted. Wait a little, so that the remaining votes are counted too.
   await sleep(realClock, 2 * DEFAULT_TIMING.heartbeatMs, signal);
   for (const acceptor of votes.get(slot) ?? []) voters.add(acceptor);
-  beat(slot, waitedMs);
+  sample(slot, waitedMs);
 }
 
 /** Collects votes from the acceptors' own traces, because a proposer stops reporting votes once it has a quorum. */
@@ -101,6 +101,6 @@ async function limitLog(client: SynodClient, signal: AbortSignal): Promise<void>
       if (refused === undefined) return;
       throw new Error(`the log ${PROBE_LOG} cannot be limited: ${messageOf(refused)}`);
     }
-    await sleep(realClock, BEAT_MS, signal);
+    await sleep(realClock, SAMPLE_MS, signal);
   }
 }

@@ -4,59 +4,59 @@
  */
 import type { Overview } from '../../api/overview.ts';
 import { PROBE_LOG } from '../../api/play.ts';
-import type { Beat, FaultLine, Playground, TaskStep } from '../../api/play.ts';
-import type { Text, Told } from '../../api/protocol.ts';
+import type { ProbeSample, FaultLine, Playground, TaskStep } from '../../api/play.ts';
+import type { Text, Assessment } from '../../api/protocol.ts';
 import { listText, verbatim } from '../../../../shared/ops/language.ts';
 import { votesText } from '../../../../shared/ops/diagnosis/render.ts';
-import { has } from './hurts.ts';
+import { hasFault } from './hurts.ts';
 import { text } from '../language.ts';
 
 /**
  * The cluster state that the task depends on. Its quorum comes from the overview, so that the task and the banner below
  * it agree.
  */
-export interface Seats extends Pick<Overview, 'quorum' | 'verdict'> {
+export interface TaskCluster extends Pick<Overview, 'quorum' | 'verdict'> {
   readonly acceptors: Playground['acceptors'];
   /** The number of acceptors that are neither cut off, paused nor killed. */
   readonly untouched: number;
   readonly hasFaults: boolean;
   /** Why the probe's log is stuck, if the overview knows. */
-  readonly hindrance: Text | undefined;
+  readonly obstacle: Text | undefined;
 }
 
-export function seatsOf(
+export function toTaskCluster(
   { members, logs, quorum, verdict }: Pick<Overview, 'members' | 'logs' | 'quorum' | 'verdict'>,
   faults: readonly FaultLine[],
-): Seats {
+): TaskCluster {
   const all = members.filter(({ role }) => role === 'acceptor');
   // Use the list of faults as well: it is up to date at once, while members take a few seconds to notice a fault.
   const untouched = all.filter(
-    (each) => !(['isolate', 'pause', 'kill'] as const).some((kind) => has(faults, kind, each)),
+    (each) => !(['isolate', 'pause', 'kill'] as const).some((kind) => hasFault(faults, kind, each)),
   );
   const acceptors = all.map((each) => ({ id: each.id, isAway: !each.counts || !untouched.includes(each) }));
   const hindrance = logs.shown.find(({ log, health }) => log === PROBE_LOG && health === 'bad')?.note;
-  return { acceptors, untouched: untouched.length, hasFaults: faults.length > 0, hindrance, quorum, verdict };
+  return { acceptors, untouched: untouched.length, hasFaults: faults.length > 0, obstacle: hindrance, quorum, verdict };
 }
 
 /**
  * Returns the unavailable acceptors if the value was chosen without a vote from any of them, and an empty list
  * otherwise.
  */
-function chosenWithout({ slot, voters }: Beat, { acceptors }: Seats): number[] {
+function chosenWithout({ slot, voters }: ProbeSample, { acceptors }: TaskCluster): number[] {
   const away = acceptors.filter(({ isAway }) => isAway).map(({ id }) => id);
   return slot === null || away.some((id) => voters.includes(id)) ? [] : away;
 }
 
-export function stepAfter(step: TaskStep, beat: Beat, seats: Seats): TaskStep {
+export function stepAfter(step: TaskStep, sample: ProbeSample, seats: TaskCluster): TaskStep {
   // Stay in the first step while no fault is injected: after a restart of the task, members still report the healed
   // faults for a few seconds.
   if (step === 'done' || (step === 'spare' && !seats.hasFaults)) return step;
-  if (beat.slot === null) return seats.quorum.health === 'bad' ? 'heal' : step;
+  if (sample.slot === null) return seats.quorum.health === 'bad' ? 'heal' : step;
   if (step === 'heal') return 'done';
-  return step === 'spare' && chosenWithout(beat, seats).length > 0 ? 'stop' : step;
+  return step === 'spare' && chosenWithout(sample, seats).length > 0 ? 'stop' : step;
 }
 
-export function hintOf(step: TaskStep, { untouched, quorum: { acceptors: all, needed } }: Seats): Text {
+export function hintOf(step: TaskStep, { untouched, quorum: { acceptors: all, needed } }: TaskCluster): Text {
   switch (step) {
     case 'spare':
       return text(
@@ -91,11 +91,11 @@ function acceptorsText(ids: readonly number[]): Text {
     : text('acceptors {others} and {last}', { others, last, all });
 }
 
-export function outcomeOf(beat: Beat, seats: Seats): Told {
-  return beat.slot === null ? stuckText(beat, seats) : chosenText(beat, seats);
+export function outcomeOf(sample: ProbeSample, seats: TaskCluster): Assessment {
+  return sample.slot === null ? stuckText(sample, seats) : chosenText(sample, seats);
 }
 
-function chosenText({ value, voters, waitedMs }: Beat, { quorum: { needed } }: Seats): Told {
+function chosenText({ value, voters, waitedMs }: ProbeSample, { quorum: { needed } }: TaskCluster): Assessment {
   const seconds = Math.round(waitedMs / 1_000);
   const after = waitedMs < 1_000 ? verbatim('') : text(' after {seconds} s', { seconds });
   // The voters may be unknown: a retry can be answered by a learner, which does not report votes.
@@ -109,12 +109,15 @@ function chosenText({ value, voters, waitedMs }: Beat, { quorum: { needed } }: S
   };
 }
 
-function stuckText({ value }: Beat, { quorum, verdict, hindrance, untouched }: Seats): Told {
-  const stuck = (cause: Text): Told => ({
+function stuckText(
+  { value }: ProbeSample,
+  { quorum, verdict, obstacle: hindrance, untouched }: TaskCluster,
+): Assessment {
+  const stuck = (cause: Text): Assessment => ({
     health: 'bad',
     text: text('Value {value} is stuck{cause}.', { value, cause }),
   });
-  const because = (cause: Text): Told => stuck(text(': {cause}', { cause }));
+  const because = (cause: Text): Assessment => stuck(text(': {cause}', { cause }));
   if (quorum.health === 'bad') return because(votesText(quorum, false));
   // Show these causes only if enough acceptors are left. Otherwise the log may have lost its leader or learners as a
   // side effect, before the members noticed the real cause.

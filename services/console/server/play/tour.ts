@@ -11,7 +11,7 @@ import { keyOf } from '../../api/overview.ts';
 import type { Who } from '../../api/overview.ts';
 import { FAULT_MINUTES } from '../../api/play.ts';
 import type { ChartRow, Tour, TourName, TourScene } from '../../api/play.ts';
-import type { Text, Told } from '../../api/protocol.ts';
+import type { Text, Assessment } from '../../api/protocol.ts';
 import { text } from '../language.ts';
 
 const ROWS_MAX = 40;
@@ -49,7 +49,7 @@ export class RunningTour {
       demo: name,
       kill: undefined,
       signal: this.#stop.signal,
-      heldMsMax: PAUSES_MAX * WAIT_MS_MAX,
+      pauseMsMax: PAUSES_MAX * WAIT_MS_MAX,
       teller: (stage) => this.#tellerOn(stage),
       onAgain: (quote) =>
         this.#set({
@@ -143,7 +143,7 @@ export class RunningTour {
     this.#stop.signal.throwIfAborted();
   }
 
-  #end(state: Tour['state'], told: Told): void {
+  #end(state: Tour['state'], told: Assessment): void {
     this.#set({
       state,
       next: null,
@@ -170,7 +170,11 @@ export class RunningTour {
  * Appends to a tour's result whether its faults were healed. `faultMs` is how long unhealed faults last before they
  * expire.
  */
-export function withHealing({ health, text: outcome }: Told, unhealed: readonly Who[], faultMs: number): Told {
+export function withHealing(
+  { health, text: outcome }: Assessment,
+  unhealed: readonly Who[],
+  faultMs: number,
+): Assessment {
   if (unhealed.length === 0) return { health, text: text('{outcome} Its faults are healed.', { outcome }) };
   const [names, minutes] = [nameOf(...unhealed), Math.ceil(faultMs / 60_000)];
   return {

@@ -4,40 +4,40 @@
  */
 import { keyOf } from '../../api/overview.ts';
 import type { Who } from '../../api/overview.ts';
-import { DELAY_MS, LINK_HURTS, MEMBER_HURTS } from '../../api/play.ts';
-import type { FaultLine, Hurt } from '../../api/play.ts';
+import { DELAY_MS, LINK_FAULTS, MEMBER_FAULTS } from '../../api/play.ts';
+import type { FaultLine, FaultSpec } from '../../api/play.ts';
 import type { Role, Text } from '../../api/protocol.ts';
 import { nameOf } from '../../../../shared/ops/language.ts';
 import { text } from '../language.ts';
 
 /** Formats a fault's id, such as `console.isolate.acceptor-2` or `console.cut.proposer-1.acceptor-2`. */
-export function idOf(hurt: Hurt): string {
+export function formatFaultId(hurt: FaultSpec): string {
   return ['console', hurt.kind, keyOf(hurt.member), ...('to' in hurt ? [keyOf(hurt.to)] : [])].join('.');
 }
 
 /** Parses a fault's id. Returns null if the fault was not injected by a console. */
-export function hurtOf(id: string): Hurt | null {
+export function parseFaultId(id: string): FaultSpec | null {
   const [prefix, named, ...keys] = id.split('.');
-  const [member, to] = keys.map(whoOf);
+  const [member, to] = keys.map(parseMemberKey);
   if (prefix !== 'console' || member === undefined) return null;
-  const ofMember = MEMBER_HURTS.find((kind) => kind === named);
+  const ofMember = MEMBER_FAULTS.find((kind) => kind === named);
   if (ofMember !== undefined) return keys.length === 1 ? { kind: ofMember, member } : null;
-  const ofLink = LINK_HURTS.find((kind) => kind === named);
+  const ofLink = LINK_FAULTS.find((kind) => kind === named);
   return ofLink === undefined || to === undefined || keys.length > 2 ? null : { kind: ofLink, member, to };
 }
 
-function whoOf(key: string): Who | undefined {
+function parseMemberKey(key: string): Who | undefined {
   const [, role, id] = /^(proposer|acceptor|learner)-([1-9]\d{0,8})$/.exec(key) ?? [];
   return role === undefined ? undefined : { role: role as Role, id: Number(id) };
 }
 
-export function lineOfHurt(hurt: Hurt, secondsLeft: number | null): FaultLine {
+export function toFaultLine(hurt: FaultSpec, secondsLeft: number | null): FaultLine {
   const there = 'to' in hurt ? [{ from: hurt.member, to: hurt.to }] : [];
   const back = hurt.kind === 'cut' ? [{ from: hurt.to, to: hurt.member }] : [];
-  return { id: idOf(hurt), hurt, text: hurtText(hurt), cuts: [...there, ...back], secondsLeft };
+  return { id: formatFaultId(hurt), hurt, text: faultText(hurt), cuts: [...there, ...back], secondsLeft };
 }
 
-export function healedText(hurt: Hurt): Text {
+export function healedText(hurt: FaultSpec): Text {
   const member = nameOf(hurt.member);
   const to = nameOf('to' in hurt ? hurt.to : hurt.member);
   return {
@@ -50,7 +50,7 @@ export function healedText(hurt: Hurt): Text {
   }[hurt.kind];
 }
 
-export function hurtText(hurt: Hurt): Text {
+export function faultText(hurt: FaultSpec): Text {
   const member = nameOf(hurt.member);
   const to = nameOf('to' in hurt ? hurt.to : hurt.member);
   return {

@@ -8,10 +8,10 @@ import { CHANGES_MAX } from '../../../../shared/kv/changes-limits.ts';
 import type { Names } from './names.ts';
 import { searchFor } from './search.ts';
 import { inOrder, isOf, isPartial, proposalOf, rowOf } from './shown.ts';
-import type { Known, Source } from './source.ts';
+import type { SourceSnapshot, Source } from './source.ts';
 import { hasRevision, storyAt } from './stories.ts';
 import type { Story } from './stories.ts';
-import { wholeOf } from './time.ts';
+import { findOverallStep } from './time.ts';
 import { logNameOf, noticeOf, placeOf, rangeText, roleOf } from './words.ts';
 import { text } from '../language.ts';
 
@@ -35,20 +35,20 @@ const SEARCHED_RECORDED = text(
 );
 
 export async function pageOf(source: Source, names: Names, which: Which): Promise<Proposal | { gone: Text }> {
-  const look = await source.look();
+  const look = await source.poll();
   const { revision, log } = 'key' in which ? {} : { revision: which.revision, log: await names.logOf(which.store) };
   const story =
     'key' in which
       ? storyAt(look, which.key)
       : look.stories.find((each) => each.log === log && hasRevision(each, which.revision));
-  if (story === undefined) return { gone: goneOf(which, source.isLive, log) };
+  if (story === undefined) return { gone: explainMissing(which, source.isLive, log) };
   source.keep([...story.steps, ...story.promises()].filter(({ kind }) => kind !== 'proposed'));
   const named = await names.of([story], () => ({ revision, limit: CHANGES_MAX }));
   const proposal = proposalOf(story, named.get(story), look.members);
   return { ...proposal, troubles: [...names.troubles.values()] };
 }
 
-function goneOf(which: Which, isLive: boolean, log?: string): Text {
+function explainMissing(which: Which, isLive: boolean, log?: string): Text {
   if ('key' in which && /^\w+-waiting@/.test(which.key))
     return text('That proposer reports no waiting proposals in this log any more.');
   if ('store' in which && log === undefined) return text('There is no such store.');
@@ -67,9 +67,9 @@ export async function lister(source: Source, names: Names, filter: Filter): Prom
   const isLive = source.isLive && filter.at === undefined;
   let held: { readonly key: string; readonly untilMs: number } | undefined;
   return async () => {
-    const look = await source.look();
+    const look = await source.poll();
     const inLog = look.stories.filter(
-      (story) => (log === undefined || story.log === log) && !(source.isLive && isOnItsWay(story)),
+      (story) => (log === undefined || story.log === log) && !(source.isLive && isAwaitingApply(story)),
     );
     const match = await search?.(inLog);
     const isFolded = (story: Story): boolean => story.isUpkeep === true && filter.all !== true && find === undefined;
@@ -99,7 +99,7 @@ export async function lister(source: Source, names: Names, filter: Filter): Prom
     const rowsOf = (story: Story): Row[] => (isFolded(story) ? [] : [rowOf(story, named.get(story), role)]);
     const gone =
       filter.at !== undefined && here === undefined
-        ? { isIdle: false, told: goneOf({ key: filter.at }, source.isLive) }
+        ? { isIdle: false, told: explainMissing({ key: filter.at }, source.isLive) }
         : undefined;
     return {
       rows: hasGaps ? withGaps.flatMap((story) => [...rowsOf(story), ...gapBelow(story)]) : shown.flatMap(rowsOf),
@@ -125,7 +125,7 @@ export async function lister(source: Source, names: Names, filter: Filter): Prom
         .map((each) => ({ log: each, name: logNameOf(each) })),
       members: inOrder(look.members).map((member) => ({ role: roleOf(member), id: member.id })),
       coverage: look.coverage,
-      empty: shown.length > 0 ? undefined : (gone ?? emptyOf(filter, source.isLive, inLog)),
+      empty: shown.length > 0 ? undefined : (gone ?? explainEmpty(filter, source.isLive, inLog)),
     };
   };
 }
@@ -134,13 +134,13 @@ export async function lister(source: Source, names: Names, filter: Filter): Prom
  * Whether a store command was just chosen and no learner has applied it yet. Only a learner can tell whether it changes
  * a key, so it is hidden until then; otherwise lease renewals would flash up in the list.
  */
-function isOnItsWay({ log, outcome, atMs, steps }: Story): boolean {
+function isAwaitingApply({ log, outcome, atMs, steps }: Story): boolean {
   const isNew = outcome === 'chosen' && Date.now() - atMs < FEATURE_MS;
   return isNew && isStoreLog(log) && !steps.some(({ kind }) => kind === 'applied');
 }
 
 function slowestOf(stories: readonly Story[]): Story[] {
-  const timed = stories.map((story) => ({ story, ms: wholeOf(story)?.ms ?? 0 }));
+  const timed = stories.map((story) => ({ story, ms: findOverallStep(story)?.ms ?? 0 }));
   return timed
     .filter(({ ms }) => ms > 0)
     .sort((a, b) => b.ms - a.ms)
@@ -161,7 +161,7 @@ function gapBelow({ log, first = 0, gapFrom }: Story): Gap[] {
   ];
 }
 
-function noticesOf({ others, remarks }: Known, log: string | undefined, untilMs: number): Notice[] {
+function noticesOf({ others, remarks }: SourceSnapshot, log: string | undefined, untilMs: number): Notice[] {
   const told = others.flatMap((step) => {
     const notice = log === undefined || step.log === '' || step.log === log ? noticeOf(step) : undefined;
     return notice === undefined ? [] : [{ ...notice, atMs: step.wallMs }];
@@ -183,7 +183,11 @@ function noticesOf({ others, remarks }: Known, log: string | undefined, untilMs:
  * Explains an empty list. `stories` are all that were searched. The text mentions the members' limited memory only if
  * steps are really missing.
  */
-function emptyOf({ log, role, find, outcome }: Filter, isLive: boolean, stories: readonly Story[]): Listing['empty'] {
+function explainEmpty(
+  { log, role, find, outcome }: Filter,
+  isLive: boolean,
+  stories: readonly Story[],
+): Listing['empty'] {
   if (isLive && (log ?? role ?? find ?? outcome) === undefined)
     return { isIdle: true, told: text('The members that answer remember no write.') };
   const hasGaps = stories.length === 0 || stories.some(({ gapFrom }) => gapFrom !== undefined);

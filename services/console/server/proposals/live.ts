@@ -10,32 +10,32 @@ import { memo } from '../../../../shared/process/memo.ts';
 import { readTraceStep } from '../../../../shared/wire/codec/trace.ts';
 import { TraceServiceService } from '../../../../shared/wire/gen/synod/v1/trace_service.ts';
 import type { TraceServiceRecentResponse, TraceStep } from '../../../../shared/wire/gen/synod/v1/trace_service.ts';
-import type { Setting } from '../route.ts';
-import type { Known, Source, Witness } from './source.ts';
+import type { ConsoleContext } from '../route.ts';
+import type { SourceSnapshot, Source, StepReporter } from './source.ts';
 import { join } from './stories.ts';
-import type { Past, Seen } from './stories.ts';
+import type { Past, ReportedStep } from './stories.ts';
 import { roleOf } from './words.ts';
 import { text } from '../language.ts';
 
 /** The maximum number of steps that the console retains because a page has shown them. */
-const KEPT_MAX = 20_000;
+const RETAINED_MAX = 20_000;
 /** A proposal is shown as waiting only after this time; a younger one is simply in flight. */
 const STUCK_MS = DEFAULT_TIMING.roundMs;
 
 /** The console's copy of one member's recent steps. */
 export interface Memory {
-  readonly witness: Witness;
+  readonly witness: StepReporter;
   readonly start: number;
   /** The time on the console's clock at which the member's monotonic clock was zero. */
   readonly originMs: number;
-  readonly steps: readonly Seen[];
-  readonly waiting: readonly Seen[];
+  readonly steps: readonly ReportedStep[];
+  readonly waiting: readonly ReportedStep[];
 }
 
-export function liveSource({ reach: reached }: Setting): Source {
+export function liveSource({ reach: reached }: ConsoleContext): Source {
   /** The steps of each member, by address. */
   let memories = new Map<string, Memory>();
-  const kept = new Set<Seen>();
+  const kept = new Set<ReportedStep>();
   let joined: { readonly stamp: string; readonly past: Past } | undefined;
   // Looks up the current acceptors. Returns undefined if they are still the configured ones.
   const changed = memo(async () => {
@@ -44,12 +44,12 @@ export function liveSource({ reach: reached }: Setting): Source {
     return present === reach ? undefined : present;
   }, 2 * DEFAULT_TIMING.callMs);
 
-  const look = async (): Promise<Known> => {
+  const look = async (): Promise<SourceSnapshot> => {
     const [reach, present] = await Promise.all([reached(), changed()]);
     const others = reach.endpoints.places.filter(({ role }) => role !== 'acceptor');
     const asked = [...(present ?? reach).endpoints.of('acceptor'), ...others].map(async (place) => {
       const before = memories.get(place.address);
-      const memory = await recall(reach, place, before);
+      const memory = await fetchSteps(reach, place, before);
       // Drop the retained steps when a member restarts: it may now belong to a new cluster that reuses the same slots.
       if (before !== undefined && before.start !== 0 && before.start !== memory.start) kept.clear();
       return [place.address, memory] as const;
@@ -72,15 +72,15 @@ export function liveSource({ reach: reached }: Setting): Source {
 
   return {
     isLive: true,
-    look: memo(look, DEFAULT_TIMING.roundMs / 2),
+    poll: memo(look, DEFAULT_TIMING.roundMs / 2),
     keep(steps) {
       for (const step of steps) kept.add(step);
-      for (const oldest of kept) if (kept.size <= KEPT_MAX || !kept.delete(oldest)) break;
+      for (const oldest of kept) if (kept.size <= RETAINED_MAX || !kept.delete(oldest)) break;
     },
   };
 }
 
-async function recall(reach: Reach, place: Place, before: Memory | undefined): Promise<Memory> {
+async function fetchSteps(reach: Reach, place: Place, before: Memory | undefined): Promise<Memory> {
   const { role, id, address, listening } = place;
   const known = before ?? {
     witness: { role, id, isAnswering: false, sinceMs: 0 },
@@ -95,14 +95,14 @@ async function recall(reach: Reach, place: Place, before: Memory | undefined): P
     ? await ask(reach, role, address, TraceServiceService.recent, request, reach.timeoutMs).catch(() => undefined)
     : undefined;
   if (answer === undefined) return { ...known, witness: { ...known.witness, isAnswering: false }, waiting: [] };
-  return remembered(known, answer, askedMs, Date.now() + 1);
+  return mergeSteps(known, answer, askedMs, Date.now() + 1);
 }
 
 /**
  * Merges a member's response into its known steps. The response was produced between `askedMs` and `heardMs` on the
  * console's clock; if the member's clock disagrees, its steps are shifted into that range.
  */
-export function remembered(
+export function mergeSteps(
   before: Memory,
   answer: TraceServiceRecentResponse,
   askedMs: number,
@@ -113,7 +113,7 @@ export function remembered(
   const claimedMs = isSame ? before.originMs : answer.wallUs / 1_000 - nowMs;
   const originMs = Math.min(Math.max(claimedMs, askedMs - nowMs), heardMs - nowMs);
   const member = { role: before.witness.role, id };
-  const read = (wire: TraceStep): Seen[] => {
+  const read = (wire: TraceStep): ReportedStep[] => {
     const step = readTraceStep(wire);
     return step === undefined ? [] : [{ ...step, member, wallMs: originMs + step.atMs }];
   };
@@ -125,7 +125,7 @@ export function remembered(
   return { witness: { ...member, isAnswering: true, sinceMs }, start, originMs, steps, waiting };
 }
 
-function coverageOf(members: readonly Witness[]): Known['coverage'] {
+function coverageOf(members: readonly StepReporter[]): SourceSnapshot['coverage'] {
   const silent = members.filter(({ isAnswering }) => !isAnswering);
   const [all, some] = [members.length, members.length - silent.length];
   const told = text('What {some} of {all} members remember', { some, all });

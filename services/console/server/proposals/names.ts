@@ -20,8 +20,8 @@ import { ChangesServiceService } from '../../../../shared/wire/gen-store/synod/s
 import type { ChangesResponse } from '../../../../shared/wire/gen-store/synod/store/v1/changes.ts';
 import { HistoryRequest, ProposerServiceService } from '../../../../shared/wire/gen/synod/v1/proposer_service.ts';
 import type { Row } from '../../api/proposals.ts';
-import type { StoreUser, Text, Told } from '../../api/protocol.ts';
-import type { Setting } from '../route.ts';
+import type { StoreUser, Text, Assessment } from '../../api/protocol.ts';
+import type { ConsoleContext } from '../route.ts';
 import { keyText } from '../store/bytes.ts';
 import { Stores, explained } from '../store/stores.ts';
 import type { OpenStore } from '../store/stores.ts';
@@ -51,8 +51,8 @@ const WITHOUT_VALUE: Partial<Record<EntryKind, Text>> = { 'no-op': text('no-op')
 
 export class Names {
   /** The error of the last failed lookup, by log. */
-  readonly troubles = new Map<string, Told>();
-  readonly #setting: Setting;
+  readonly troubles = new Map<string, Assessment>();
+  readonly #context: ConsoleContext;
   readonly #signal: AbortSignal;
   readonly #user: StoreUser | undefined;
   readonly #stores = new Map<string, Promise<NamedStore>>();
@@ -63,9 +63,9 @@ export class Names {
   readonly #found = new Map<string, { upTo: number; readonly revisions: number[] }>();
   #learners: Promise<SynodClient> | undefined;
 
-  constructor(setting: Setting, signal: AbortSignal, user?: StoreUser) {
+  constructor(context: ConsoleContext, signal: AbortSignal, user?: StoreUser) {
     this.#user = user;
-    this.#setting = setting;
+    this.#context = context;
     this.#signal = signal;
   }
 
@@ -82,7 +82,7 @@ export class Names {
 
   /** Looks up the content of each story. A lookup that fails or times out gives an empty result. */
   async of(stories: readonly Story[], focusOf: (story: Story) => Focus): Promise<Map<Story, Named>> {
-    if (this.#setting.recording !== undefined) return new Map();
+    if (this.#context.recording !== undefined) return new Map();
     const named = stories.map(async (story): Promise<[Story, Named]> => {
       return [story, await (isStoreLog(story.log) ? this.#writes(story, focusOf(story)) : this.#value(story))];
     });
@@ -94,7 +94,7 @@ export class Names {
    * added since the last call.
    */
   async search(log: string, { first, last }: Revisions, keyPart: string): Promise<readonly number[]> {
-    if (this.#setting.recording !== undefined) return [];
+    if (this.#context.recording !== undefined) return [];
     const found = this.#found.getOrInsert(log, { upTo: first - 1, revisions: [] });
     if (found.upTo >= last) return found.revisions;
     const answer = await this.#changes(log, { first: found.upTo + 1, last }, { keyPart, limit: CHANGES_MAX });
@@ -107,8 +107,8 @@ export class Names {
   /** Asks the proposers in which logs and slots the proposal with this id was chosen. */
   async slotsOf(given: string): Promise<{ log: string; slot?: number | undefined }[]> {
     const id = parseProposalId(given);
-    if (id === undefined || this.#setting.recording !== undefined) return [];
-    const reach = await this.#setting.reach();
+    if (id === undefined || this.#context.recording !== undefined) return [];
+    const reach = await this.#context.reach();
     const request = {
       ...HistoryRequest.decode(new Uint8Array()),
       ...id,
@@ -192,7 +192,7 @@ export class Names {
   async #open(log: string): Promise<NamedStore> {
     const entry = await this.#entry(({ number }) => log === `${STORE_LOG_PREFIX}${number}`);
     if (entry === undefined) throw new SynodError('NOT_FOUND', 'it has been deleted');
-    return { name: entry.name, ...(await new Stores(this.#setting).open(entry.name, this.#user)) };
+    return { name: entry.name, ...(await new Stores(this.#context).open(entry.name, this.#user)) };
   }
 
   async #entry(isIt: (entry: StoreEntry) => boolean): Promise<StoreEntry | undefined> {
@@ -209,7 +209,7 @@ export class Names {
   }
 
   #client(): Promise<SynodClient> {
-    const { reach, patienceMs: timeoutMs } = this.#setting;
+    const { reach, callTimeoutMs: timeoutMs } = this.#context;
     return (this.#learners ??= reach().then(({ endpoints, tls }) =>
       connect({ learners: endpoints.reachable('learner'), timeoutMs, tls }),
     ));

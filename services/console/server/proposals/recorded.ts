@@ -10,7 +10,7 @@ import { isUsersLog } from '../../../../shared/trace/recent.ts';
 import type { Text } from '../../api/protocol.ts';
 import type { Source } from './source.ts';
 import { join } from './stories.ts';
-import type { Seen } from './stories.ts';
+import type { ReportedStep } from './stories.ts';
 import { text } from '../language.ts';
 
 /** The kinds of events that each become a step directly. */
@@ -33,7 +33,7 @@ export function recordedSource({ events, remarks, dropped, skipped }: Recording)
     coverage: { health: rest.en === '' ? 'good' : 'warn', told } as const,
     remarks: remarks.map(({ wallMs, remark }) => ({ atMs: wallMs, told: verbatim(remark) })),
   });
-  return { isLive: false, look: () => look, keep: () => undefined };
+  return { isLive: false, poll: () => look, keep: () => undefined };
 }
 
 function lackingIn(events: readonly Traced[]): Text {
@@ -47,9 +47,9 @@ function lackingIn(events: readonly Traced[]): Text {
  * Pairs each event that ends a step with the event that began it, by the ballot, slots or proposal id that they share.
  * Also returns the proposals that are still waiting at the end of the recording.
  */
-function stepsOf(events: readonly Traced[]): [steps: Seen[], waiting: Seen[]] {
+function stepsOf(events: readonly Traced[]): [steps: ReportedStep[], waiting: ReportedStep[]] {
   const begun = new Map<string, Traced>();
-  const steps: Seen[] = [];
+  const steps: ReportedStep[] = [];
   /** For each log, the first Accept that was sent since a slot was last chosen. */
   const open = new Map<string, Traced>();
   const withRevisions = new Set(events.flatMap(({ kind, log }) => (kind === 'revision' ? [log] : [])));
@@ -80,7 +80,7 @@ function stepsOf(events: readonly Traced[]): [steps: Seen[], waiting: Seen[]] {
   ];
 }
 
-function stepOf(event: Traced, ms: number): Seen {
+function stepOf(event: Traced, ms: number): ReportedStep {
   return { ...event, ms, revision: 0, revisions: 0 };
 }
 

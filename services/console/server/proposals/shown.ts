@@ -8,16 +8,16 @@ import type { TraceMember } from '../../../../shared/client/trace.ts';
 import { isStoreLog } from '../../../../shared/machine/stores.ts';
 import { joinTexts, msText, nameOf, ROLE_ORDER, sentence, verbatim } from '../../../../shared/ops/language.ts';
 import { ageText, countText } from '../../../../shared/ops/text.ts';
-import { deedOf, stepName } from '../../../../shared/ops/trace/words.ts';
+import { describeStep, stepName } from '../../../../shared/ops/trace/words.ts';
 import type { StepKind } from '../../../../shared/ops/trace/words.ts';
 import { formatBallot, sameBallot } from '../../../../shared/paxos/ballot.ts';
 import type { Lane, Outcome, Proposal, Row, Step } from '../../api/proposals.ts';
 import type { Text } from '../../api/protocol.ts';
 import type { Named } from './names.ts';
-import type { Witness } from './source.ts';
+import type { StepReporter } from './source.ts';
 import { startOf } from './stories.ts';
-import type { Seen, Story } from './stories.ts';
-import { awaited, causeOf, wholeOf } from './time.ts';
+import type { ReportedStep, Story } from './stories.ts';
+import { findAwaitedPhase1, describeSlowestStep, findOverallStep } from './time.ts';
 import { OPENS_SESSION, logNameOf, memberNameOf, placeOf, rangeText, roleOf, sameMember, valueText } from './words.ts';
 import { text } from '../language.ts';
 
@@ -29,7 +29,7 @@ const VERDICTS: Readonly<Record<Outcome, Pick<Row, 'health' | 'verdict'>>> = {
 };
 
 /** For each kind of step, the mark drawn at its start and the mark drawn at its end. */
-const MARKS: Partial<Record<Seen['kind'], readonly [StepKind | undefined, StepKind?]>> = {
+const MARKS: Partial<Record<ReportedStep['kind'], readonly [StepKind | undefined, StepKind?]>> = {
   proposed: ['propose'],
   answered: ['propose', 'answered'],
   quorum: ['prepare', 'quorum'],
@@ -48,7 +48,7 @@ const MARKS: Partial<Record<Seen['kind'], readonly [StepKind | undefined, StepKi
  * The arrows of the diagram. For each mark that receives a message, this gives the kind and the mark of the sending
  * step, which must have the same ballot.
  */
-const SENDERS: Partial<Record<StepKind, readonly [Seen['kind'], StepKind]>> = {
+const SENDERS: Partial<Record<StepKind, readonly [ReportedStep['kind'], StepKind]>> = {
   promise: ['quorum', 'prepare'],
   quorum: ['promised', 'fsync'],
   vote: ['chosen', 'accept'],
@@ -58,7 +58,7 @@ const SENDERS: Partial<Record<StepKind, readonly [Seen['kind'], StepKind]>> = {
 
 interface Mark {
   readonly kind: StepKind;
-  readonly step: Seen;
+  readonly step: ReportedStep;
   /** Milliseconds since the first mark. */
   readonly ms: number;
 }
@@ -72,7 +72,7 @@ export function isOf({ role, id }: TraceMember, wanted: string | undefined): boo
   return wanted === undefined || wanted === role || wanted === `${role}-${id}`;
 }
 
-function stepsOf({ steps }: Story, kind: Seen['kind']): Seen[] {
+function stepsOf({ steps }: Story, kind: ReportedStep['kind']): ReportedStep[] {
   return steps.filter((step) => step.kind === kind);
 }
 
@@ -81,7 +81,7 @@ export function isPartial(story: Story): boolean {
 }
 
 function marksOf(story: Story, role: string | undefined): Mark[] {
-  const marks = [...awaited(story), ...story.steps].flatMap((step): Mark[] => {
+  const marks = [...findAwaitedPhase1(story), ...story.steps].flatMap((step): Mark[] => {
     const [begins, ends] = step.kind === 'quorum' && step.phase !== 'prepare' ? [] : (MARKS[step.kind] ?? []);
     // Omit the start mark if the arrival time is unknown, as it can be in a recording.
     const isKnown = begins !== undefined && (step.ms > 0 || step.kind !== 'answered');
@@ -106,14 +106,14 @@ export function rowOf(story: Story, named: Named = {}, role?: string): Row {
     slots: slotsOf(story),
     what: named.what ?? whatOf(story, named.why),
   };
-  const time = { tookMs: wholeOf(story)?.ms, cause: causeOf(story), strip };
+  const time = { tookMs: findOverallStep(story)?.ms, cause: describeSlowestStep(story), strip };
   return { ...about, writes: named.writes, outcome, ...VERDICTS[outcome], ...time, isPartial: isPartial(story) };
 }
 
 export function proposalOf(
   story: Story,
   named: Named | undefined,
-  members: readonly Witness[],
+  members: readonly StepReporter[],
   role?: string,
 ): Proposal {
   const marks = marksOf(story, role);
@@ -138,7 +138,7 @@ export function proposalOf(
   };
 }
 
-function remarkOf({ isAnswering, sinceMs }: Witness, { atMs }: Story): Text {
+function remarkOf({ isAnswering, sinceMs }: StepReporter, { atMs }: Story): Text {
   if (!isAnswering) return text('does not answer');
   return sinceMs > atMs ? text('does not remember that time') : text('no step');
 }
@@ -155,7 +155,7 @@ function drawn({ kind, step, ms }: Mark, earlier: readonly Mark[], lanes: readon
   return {
     lane: lanes.findIndex((lane) => sameMember(lane, step.member)),
     name: stepName(kind),
-    told: deedOf(kind, step),
+    told: describeStep(kind, step),
     shape: isTrouble ? 'trouble' : isGoal ? 'goal' : kind === 'fsync' ? 'disk' : 'step',
     ms,
     afterMs: before && ms - before.ms,
@@ -165,7 +165,7 @@ function drawn({ kind, step, ms }: Mark, earlier: readonly Mark[], lanes: readon
   };
 }
 
-function atOneBallot(a: Seen, b: Seen | undefined): boolean {
+function atOneBallot(a: ReportedStep, b: ReportedStep | undefined): boolean {
   return a.ballot !== undefined && b?.ballot !== undefined && sameBallot(a.ballot, b.ballot);
 }
 
@@ -190,18 +190,18 @@ function whatOf(story: Story, why: Text | undefined): Text {
 }
 
 /** Returns the step that has the ballot at which the value was chosen. */
-function decisive(story: Story): Seen | undefined {
+function decisive(story: Story): ReportedStep | undefined {
   return stepsOf(story, 'chosen')[0] ?? stepsOf(story, 'learned')[0];
 }
 
-function membersOf(steps: readonly Seen[]): TraceMember[] {
+function membersOf(steps: readonly ReportedStep[]): TraceMember[] {
   return [...new Map(steps.map(({ member }) => [memberShort(member), member])).values()];
 }
 
 /** Returns a note about the earlier phase 1 that this proposal relied on, unless phase 1 is in the diagram. */
 function promisesOf(story: Story): Text[] {
   const step = decisive(story);
-  if (step?.ballot === undefined || step.ballot.round === 0 || awaited(story).length > 0) return [];
+  if (step?.ballot === undefined || step.ballot.round === 0 || findAwaitedPhase1(story).length > 0) return [];
   const ballot = formatBallot(step.ballot);
   const promised = story.promises().filter((each) => each.kind === 'promised' && atOneBallot(each, step));
   if (promised.length === 0)
@@ -239,7 +239,7 @@ function sentenceOf(story: Story, acceptors: number): Text {
 }
 
 function chosenSentence(story: Story, acceptors: number): Text {
-  const [log, slots, whole] = [placeOf(story.log), slotsOf(story), wholeOf(story)];
+  const [log, slots, whole] = [placeOf(story.log), slotsOf(story), findOverallStep(story)];
   const parts = [
     detourOf(story),
     story.count === 1
@@ -265,7 +265,7 @@ function chosenSentence(story: Story, acceptors: number): Text {
  */
 function detourOf(story: Story): Text {
   if (stepsOf(story, 'collision').length > 0) return text('after a collision, ');
-  const leader = awaited(story).findLast(({ kind, word }) => kind === 'leader' && word === 'taken');
+  const leader = findAwaitedPhase1(story).findLast(({ kind, word }) => kind === 'leader' && word === 'taken');
   const forwarded = stepsOf(story, 'answered').find(({ peer }) => peer !== undefined);
   const step = leader ?? forwarded;
   if (step === undefined) return verbatim('');

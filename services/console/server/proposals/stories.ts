@@ -14,7 +14,7 @@ import type { Outcome } from '../../api/proposals.ts';
  * A step together with the member that reported it. `wallMs` is when the step ended. `opensSession` is set only in
  * recordings.
  */
-export type Seen = TraceStep & Pick<Traced, 'member' | 'wallMs'> & { readonly opensSession?: boolean };
+export type ReportedStep = TraceStep & Pick<Traced, 'member' | 'wallMs'> & { readonly opensSession?: boolean };
 
 export interface Story {
   readonly key: string;
@@ -27,12 +27,12 @@ export interface Story {
   readonly count: number;
   readonly atMs: number;
   readonly outcome: Outcome;
-  readonly steps: readonly Seen[];
+  readonly steps: readonly ReportedStep[];
   /**
    * Returns the phase 1 steps for this story's ballots, however old they are. It is lazy because only the few displayed
    * stories need it.
    */
-  readonly promises: () => readonly Seen[];
+  readonly promises: () => readonly ReportedStep[];
   /** For a store's log, the range of revisions that these slots created. */
   readonly revisions?: { readonly first: number; readonly last: number } | undefined;
   /** True for a slot of a store's log that changed no key. */
@@ -45,7 +45,7 @@ export interface Past {
   /** Sorted oldest first. */
   readonly stories: readonly Story[];
   /** Steps that concern a whole log or member, and collisions. */
-  readonly others: readonly Seen[];
+  readonly others: readonly ReportedStep[];
 }
 
 /** The maximum number of steps kept for a waiting proposal, and for a phase 1. */
@@ -55,10 +55,10 @@ const STEPS_MAX = 60;
  * Builds the stories. `waiting` has the proposals that proposers currently report as unanswered; only those are shown
  * as waiting.
  */
-export function join(steps: Iterable<Seen>, waiting: readonly Seen[]): Past {
+export function join(steps: Iterable<ReportedStep>, waiting: readonly ReportedStep[]): Past {
   const logs = Map.groupBy(steps, ({ log }) => log);
   const stories: Story[] = [];
-  const others: Seen[] = [];
+  const others: ReportedStep[] = [];
   for (const log of new Set([...logs.keys(), ...waiting.map((step) => step.log)])) {
     const all = logs.get(log) ?? [];
     const whole = all.filter(({ first, kind }) => first === undefined && kind !== 'answered');
@@ -79,7 +79,7 @@ export function join(steps: Iterable<Seen>, waiting: readonly Seen[]): Past {
   return { stories: stories.sort((a, b) => a.atMs - b.atMs), others: others.sort((a, b) => a.wallMs - b.wallMs) };
 }
 
-function withoutSlot(step: Seen, outcome: Outcome): Story {
+function withoutSlot(step: ReportedStep, outcome: Outcome): Story {
   const { log, count, member, sequence } = step;
   const key = `${memberShort(member)}-${outcome === 'waiting' ? outcome : sequence}@${log}`;
   return {
@@ -98,10 +98,10 @@ function withoutSlot(step: Seen, outcome: Outcome): Story {
  * Builds the stories of a log's chosen slots. Members batch slots differently, so the log is split at every boundary of
  * a chosen range that any member reports.
  */
-function chosenIn(log: string, slotted: readonly Seen[], rounds: ReadonlyMap<string, Seen[]>): Story[] {
+function chosenIn(log: string, slotted: readonly ReportedStep[], rounds: ReadonlyMap<string, ReportedStep[]>): Story[] {
   const proofs = slotted.filter(provesChosen);
   const cuts = [...new Set(proofs.flatMap(({ first = 0, count }) => [first, first + count]))].sort((a, b) => a - b);
-  const parts = cuts.map((): Seen[] => []);
+  const parts = cuts.map((): ReportedStep[] => []);
   for (const step of slotted) {
     const { first = 0, count } = step;
     const from = Math.max(0, partitionPoint(cuts, (cut) => cut <= first) - 1);
@@ -129,7 +129,7 @@ function chosenIn(log: string, slotted: readonly Seen[], rounds: ReadonlyMap<str
     const isPassed = applied === undefined && first < lastApplied && steps.some(({ kind }) => kind === 'learned');
     const isUpkeep = isStoreLog(log) && (isPassed || (applied?.revisions === 0 && applied.revision > 0));
     const atMs = steps.reduce((least, step) => Math.min(least, startOf(step)), Infinity);
-    const promises = (): Seen[] =>
+    const promises = (): ReportedStep[] =>
       [...new Set(steps.map(ballotKey))]
         .flatMap((key) => (key === '' ? [] : (rounds.get(key) ?? [])))
         .slice(0, STEPS_MAX);
@@ -142,22 +142,23 @@ function chosenIn(log: string, slotted: readonly Seen[], rounds: ReadonlyMap<str
  * Drops votes at ballots other than the winning one, because they may be for a different value. They stay if a proposer
  * re-proposed or recovered the slot, or saw a collision.
  */
-function withoutLostVotes(steps: Seen[]): Seen[] {
+function withoutLostVotes(steps: ReportedStep[]): ReportedStep[] {
   if (steps.some(({ kind }) => kind === 'reproposed' || kind === 'collision' || kind === 'recovering')) return steps;
   const ballots = steps.filter(provesChosen).map(({ ballot }) => ballot);
-  const isAt = ({ ballot }: Seen): boolean => ballots.some((each) => each && ballot && sameBallot(each, ballot));
+  const isAt = ({ ballot }: ReportedStep): boolean =>
+    ballots.some((each) => each && ballot && sameBallot(each, ballot));
   return steps.filter((step) => step.kind !== 'voted' || isAt(step));
 }
 
-function provesChosen({ kind }: Seen): boolean {
+function provesChosen({ kind }: ReportedStep): boolean {
   return kind === 'chosen' || kind === 'learned' || kind === 'applied' || kind === 'answered';
 }
 
-function ballotKey({ ballot }: Seen): string {
+function ballotKey({ ballot }: ReportedStep): string {
   return ballot === undefined ? '' : formatBallot(ballot);
 }
 
-export function startOf({ wallMs, ms }: Seen): number {
+export function startOf({ wallMs, ms }: ReportedStep): number {
   return wallMs - ms;
 }
 

@@ -2,7 +2,7 @@
 import { msText } from '../../../../shared/ops/language.ts';
 import type { Text } from '../../api/protocol.ts';
 import { startOf } from './stories.ts';
-import type { Seen, Story } from './stories.ts';
+import type { ReportedStep, Story } from './stories.ts';
 import { memberNameOf, sameMember } from './words.ts';
 import { text } from '../language.ts';
 
@@ -12,19 +12,19 @@ import { text } from '../language.ts';
  */
 const SOON_MS = 50;
 
-function longest(steps: readonly Seen[], isWanted: (step: Seen) => boolean): Seen | undefined {
+function longest(steps: readonly ReportedStep[], isWanted: (step: ReportedStep) => boolean): ReportedStep | undefined {
   return steps.filter(isWanted).sort((a, b) => b.ms - a.ms)[0];
 }
 
 /** Returns the step that spans the proposal from arrival to response, at the member that waited longest. */
-export function wholeOf({ steps }: Story): Seen | undefined {
+export function findOverallStep({ steps }: Story): ReportedStep | undefined {
   return longest(steps, ({ kind, ms }) => ms > 0 && (kind === 'answered' || kind === 'proposed' || kind === 'chosen'));
 }
 
 /** Returns the steps of phase 1 if the proposal had to wait for it, and none otherwise. */
-export function awaited(story: Story): readonly Seen[] {
+export function findAwaitedPhase1(story: Story): readonly ReportedStep[] {
   const [promises, outcome] = [story.promises(), story.outcome];
-  const sinceMs = story.atMs - (wholeOf(story)?.kind === 'chosen' ? SOON_MS : 0);
+  const sinceMs = story.atMs - (findOverallStep(story)?.kind === 'chosen' ? SOON_MS : 0);
   const isAwaited = promises.some(
     ({ kind, word, wallMs }) => kind === 'quorum' && word === 'reached' && wallMs >= sinceMs,
   );
@@ -32,19 +32,20 @@ export function awaited(story: Story): readonly Seen[] {
 }
 
 /** Describes the step that took the largest part of the proposal's time. */
-export function causeOf(story: Story): Text | undefined {
-  const whole = wholeOf(story);
+export function describeSlowestStep(story: Story): Text | undefined {
+  const whole = findOverallStep(story);
   if (whole === undefined || story.outcome !== 'chosen') return undefined;
   const { steps } = story;
   const round = longest(steps, ({ kind }) => kind === 'chosen');
   const roundMs = Math.min(whole.ms, round?.ms ?? whole.ms);
   // Ignore an fsync that took longer than phase 2 as a whole, since the quorum did not wait for it.
   const sync = longest(steps, ({ kind, ms }) => kind === 'voted' && ms <= roundMs);
-  const own = (member: Seen['member'] | undefined, wanted: Seen['kind']): Seen | undefined =>
+  const own = (member: ReportedStep['member'] | undefined, wanted: ReportedStep['kind']): ReportedStep | undefined =>
     longest(steps, (step) => member !== undefined && step.kind === wanted && sameMember(step.member, member));
   const [learned, applied] = [own(whole.member, 'learned'), own(whole.member, 'applied')];
   const applyMs = learned === undefined || applied === undefined ? 0 : startOf(applied) - learned.wallMs;
-  const at = (step: Seen | undefined, words: (who: Text) => Text): Text => words(memberNameOf((step ?? whole).member));
+  const at = (step: ReportedStep | undefined, words: (who: Text) => Text): Text =>
+    words(memberNameOf((step ?? whole).member));
   const parts: [ms: number, told: Text][] = [
     [sync?.ms ?? 0, at(sync, (who) => text('the disk of {who}', { who }))],
     [applyMs, at(whole, (who) => text('applying it at {who}', { who }))],
@@ -55,7 +56,8 @@ export function causeOf(story: Story): Text | undefined {
     // If no vote is known, disk time cannot be told apart from network time.
     const votes = sync === undefined ? text('the wait for votes') : text('messages to and from the acceptors');
     parts.push([roundMs - (sync?.ms ?? 0), votes]);
-    if (awaited(story).length > 0) parts.push([ledMs - roundMs + restMs, text('the wait for a leader’s promises')]);
+    if (findAwaitedPhase1(story).length > 0)
+      parts.push([ledMs - roundMs + restMs, text('the wait for a leader’s promises')]);
     else
       parts.push(
         [ledMs - roundMs, at(round, (who) => text('the wait for a slot at {who}', { who }))],

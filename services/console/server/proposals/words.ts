@@ -2,9 +2,9 @@
 import type { Traced, TraceMember } from '../../../../shared/client/trace.ts';
 import { DEFAULT_STORE, STORE_LOG_PREFIX, isStoreLog } from '../../../../shared/machine/stores.ts';
 import { showName } from '../../../../shared/ops/text.ts';
-import { deedOf } from '../../../../shared/ops/trace/words.ts';
+import { describeStep } from '../../../../shared/ops/trace/words.ts';
 import { roleName, sentence, verbatim } from '../../../../shared/ops/language.ts';
-import { plainTextOf } from '../../api/characters.ts';
+import { unescapeKey } from '../../api/characters.ts';
 import type { Notice } from '../../api/proposals.ts';
 import type { Health, Role, Text } from '../../api/protocol.ts';
 import { PREVIEW_BYTES, keyText } from '../store/bytes.ts';
@@ -46,7 +46,7 @@ export function rangeText(first: number, last: number): string {
 
 export function valueText(value: Uint8Array): Text {
   const escaped = keyText(value.subarray(0, PREVIEW_BYTES));
-  return verbatim(`“${plainTextOf(escaped) ?? escaped}${value.length > PREVIEW_BYTES ? '…' : ''}”`);
+  return verbatim(`“${unescapeKey(escaped) ?? escaped}${value.length > PREVIEW_BYTES ? '…' : ''}”`);
 }
 
 /**
@@ -74,7 +74,7 @@ export function noticeOf(event: Traced): News | undefined {
       if (word === 'taken') return say('good', (log) => text('leads {log} now', { log }));
       return say(word === 'lost' ? 'warn' : 'unknown', (log) => text('no longer leads {log}', { log }), why);
     case 'rejected': {
-      const rejection = deedOf('reject', event);
+      const rejection = describeStep('reject', event);
       return say('warn', (log) => text('{rejection} ({log})', { rejection, log }));
     }
     case 'collision':

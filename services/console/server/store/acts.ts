@@ -8,24 +8,27 @@ import { toCompare, foundBy, toRequestOp, toRangeOp } from '../../../../shared/c
 import { readLease } from '../../../../shared/ops/values.ts';
 import { KVService, LeaseService, PutRequest } from '../../../../shared/wire/gen-store/etcd/rpc.ts';
 import type { RequestOp } from '../../../../shared/wire/gen-store/etcd/rpc.ts';
-import type { Draft, Guarded, Written } from '../../api/store.ts';
+import type { Draft, ConditionalWrite, Written } from '../../api/store.ts';
 import { keyBytes } from './bytes.ts';
 import { keyAt } from './key.ts';
-import { valueOf } from './value.ts';
+import { parseDraft } from './value.ts';
 
-export async function putKey(client: StoreClient, wish: Guarded & Draft): Promise<Written> {
-  return write(client, wish, valueOf(wish));
+export async function putKey(client: StoreClient, query: ConditionalWrite & Draft): Promise<Written> {
+  return write(client, query, parseDraft(query));
 }
 
-export async function restoreKey(client: StoreClient, wish: Guarded & { readonly at: number }): Promise<Written> {
-  const kv = await keyAt(client, { key: keyBytes(wish.key) }, wish.at);
-  if (typeof kv === 'object') return write(client, wish, kv.value);
+export async function restoreKey(
+  client: StoreClient,
+  query: ConditionalWrite & { readonly at: number },
+): Promise<Written> {
+  const kv = await keyAt(client, { key: keyBytes(query.key) }, query.at);
+  if (typeof kv === 'object') return write(client, query, kv.value);
   const why = { absent: 'has no such key', compacted: 'is compacted', future: 'is yet to come' }[kv];
-  throw new SynodError('OUT_OF_RANGE', `revision ${wish.at} ${why}, so there is no value to restore`);
+  throw new SynodError('OUT_OF_RANGE', `revision ${query.at} ${why}, so there is no value to restore`);
 }
 
-export function deleteKey(client: StoreClient, wish: Guarded): Promise<Written> {
-  return ifUnchanged(client, wish, toRequestOp({ delete: keyBytes(wish.key) }));
+export function deleteKey(client: StoreClient, query: ConditionalWrite): Promise<Written> {
+  return ifUnchanged(client, query, toRequestOp({ delete: keyBytes(query.key) }));
 }
 
 export async function revokeLease(client: StoreClient, { lease }: { readonly lease: string }): Promise<Written> {
@@ -34,12 +37,16 @@ export async function revokeLease(client: StoreClient, { lease }: { readonly lea
 }
 
 /** Puts a value if the key is unchanged. An existing key keeps its lease. */
-function write(client: StoreClient, wish: Guarded, value: Uint8Array): Promise<Written> {
-  const put = PutRequest.fromPartial({ key: keyBytes(wish.key), value, ignoreLease: wish.seen > 0 });
-  return ifUnchanged(client, wish, { request: { $case: 'requestPut', value: put } });
+function write(client: StoreClient, query: ConditionalWrite, value: Uint8Array): Promise<Written> {
+  const put = PutRequest.fromPartial({ key: keyBytes(query.key), value, ignoreLease: query.seen > 0 });
+  return ifUnchanged(client, query, { request: { $case: 'requestPut', value: put } });
 }
 
-async function ifUnchanged(client: StoreClient, { key: name, seen }: Guarded, change: RequestOp): Promise<Written> {
+async function ifUnchanged(
+  client: StoreClient,
+  { key: name, seen }: ConditionalWrite,
+  change: RequestOp,
+): Promise<Written> {
   const key = keyBytes(name);
   const request = {
     compare: [toCompare({ key, modRevision: seen })],

@@ -9,7 +9,7 @@ import { Event_EventType as Type } from '../../../../shared/wire/gen-store/etcd/
 import type { Event } from '../../../../shared/wire/gen-store/etcd/kv.ts';
 import type { Changes, KeyChange } from '../../api/store.ts';
 import { PREVIEW_BYTES, keyBytes, keyText, previewOf } from './bytes.ts';
-import { LOOK_MS, live, revisionAt } from './live.ts';
+import { POLL_MS, live, revisionAt } from './live.ts';
 import { readableParts } from './reader.ts';
 import type { Reader } from './reader.ts';
 
@@ -20,18 +20,18 @@ const ROWS = 50;
  */
 const BYTES_MAX = 2 * 1024 * 1024;
 const CHANGE_BYTES = 2_048;
-const REST_MS = 3 * LOOK_MS;
+const REST_MS = 3 * POLL_MS;
 
 export async function* followChanges(
   reader: Reader,
-  wish: { readonly prefix: string },
+  request: { readonly prefix: string },
   gone: AbortSignal,
 ): AsyncGenerator<Changes> {
-  const prefix = keyBytes(wish.prefix);
+  const prefix = keyBytes(request.prefix);
   const over = linkedTo(gone);
   const { signal } = over;
   const since = await revisionAt(reader, prefix, signal);
-  const rows: Kept[] = [];
+  const rows: RawChange[] = [];
   let [seen, skipped, bytes] = [0, 0, 0];
   let failure: { readonly error: unknown } | undefined;
 
@@ -39,7 +39,7 @@ export async function* followChanges(
     for (let [upTo, missed] = [since, 0]; ;) {
       try {
         for await (const event of follow(reader.client, span, { from: BigInt(upTo + 1), signal })) {
-          const change = keptOf(event);
+          const change = copyChange(event);
           // Insert in revision order, because another range's watch may already have delivered later revisions.
           rows.splice(rows.findLastIndex(({ revision }) => revision > change.revision) + 1, 0, change);
           rows.splice(ROWS);
@@ -77,14 +77,14 @@ export async function* followChanges(
 }
 
 /** A change in raw form. Most changes are never shown, so bytes are converted to text only when the page is updated. */
-interface Kept extends Pick<KeyChange, 'type' | 'revision'> {
+interface RawChange extends Pick<KeyChange, 'type' | 'revision'> {
   readonly key: Uint8Array;
   /** The first bytes of the value, enough for its preview. */
   readonly head: Uint8Array;
 }
 
 /** Copies the bytes, because a view into the message would keep the whole message in memory. */
-function keptOf({ type, kv }: Event): Kept {
+function copyChange({ type, kv }: Event): RawChange {
   return {
     key: new Uint8Array(kv?.key ?? []),
     type: type === Type.DELETE ? 'deleted' : kv?.version === 1n ? 'created' : 'changed',
@@ -93,6 +93,6 @@ function keptOf({ type, kv }: Event): Kept {
   };
 }
 
-function changeOf({ key, type, revision, head }: Kept): KeyChange {
+function changeOf({ key, type, revision, head }: RawChange): KeyChange {
   return { key: keyText(key), type, revision, preview: previewOf(head) };
 }

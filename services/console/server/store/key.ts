@@ -5,12 +5,12 @@ import { read } from '../../../../shared/client/store/store.ts';
 import type { CallOptions } from '../../../../shared/client/types.ts';
 import { findAuthor } from '../../../../shared/ops/store/changes.ts';
 import type { KeyValue } from '../../../../shared/wire/gen-store/etcd/kv.ts';
-import type { Form, KeyFacts, KeyWish, Version } from '../../api/store.ts';
+import type { Form, KeyFacts, KeyRequest, Version } from '../../api/store.ts';
 import { keyBytes } from './bytes.ts';
 import { deletionsOf, historyOf } from './history.ts';
 import type { Missing, Past } from './history.ts';
 import { live } from './live.ts';
-import { versionOf } from './value.ts';
+import { formatVersion } from './value.ts';
 import { Scheduler } from '../../../../shared/base/scheduler.ts';
 import type { Steps } from '../../../../shared/base/scheduler.ts';
 
@@ -23,7 +23,7 @@ const PARSING = new Scheduler({ now: () => performance.now(), nextTick: setImmed
 function* parse(kv: KeyValue, form: Form | undefined, signal: AbortSignal): Steps<Version> {
   yield;
   signal.throwIfAborted();
-  return versionOf(kv, form);
+  return formatVersion(kv, form);
 }
 
 /** The key as it was at a revision, or why that cannot be had. */
@@ -44,16 +44,16 @@ export async function keyAt(
 /** Follows one key. `patienceMs` limits the search for past deletions. */
 export function followKey(
   client: StoreClient,
-  wish: KeyWish,
+  request: KeyRequest,
   signal: AbortSignal,
   patienceMs: number,
 ): AsyncIterable<KeyFacts> {
-  const key = keyBytes(wish.key);
+  const key = keyBytes(request.key);
   const stamp = async (): Promise<number> =>
     Number((await read(client, { key, keysOnly: true }, { signal })).kvs[0]?.modRevision ?? 0);
   const limited = (): AbortSignal => AbortSignal.any([signal, AbortSignal.timeout(patienceMs)]);
   const shown = (kv: KeyValue, form: Form | undefined): Promise<Version> =>
-    PARSING.run('client', wish.key, parse(kv, form, signal));
+    PARSING.run('client', request.key, parse(kv, form, signal));
   const shownAt = async (at: number, form: Form | undefined): Promise<KeyFacts['earlier']> => {
     const kv = at === 0 ? undefined : await keyAt(client, { key }, at, { signal });
     return typeof kv === 'object' ? shown(kv, form) : kv;
@@ -61,17 +61,17 @@ export function followKey(
   const look = async (): Promise<KeyFacts> => {
     const { kvs, header } = await read(client, { key }, { signal });
     const [kv, now] = [kvs[0], Number(header?.revision)];
-    const earlier = await shownAt(wish.at, wish.form);
+    const earlier = await shownAt(request.at, request.form);
     // Show all versions in the same form, so that they can be compared.
-    const form = typeof earlier === 'object' ? earlier.form : wish.form;
+    const form = typeof earlier === 'object' ? earlier.form : request.form;
     const present = kv && (await shown(kv, form));
-    const against = await shownAt(wish.against, form);
+    const against = await shownAt(request.against, form);
     const past: Past = {
       versionAt: (at) => keyAt(client, { key, keysOnly: true }, at, { signal }),
-      deletionsUpTo: (upTo) => deletionsOf(client, key, { upTo, isThorough: wish.isThorough, signal: limited() }),
+      deletionsUpTo: (upTo) => deletionsOf(client, key, { upTo, isThorough: request.isThorough, signal: limited() }),
     };
-    const history = await historyOf(past, Math.min(wish.older || now, now), present?.revision);
-    const deletedAt = kv === undefined && wish.older === 0 ? history.rows[0]?.revision : undefined;
+    const history = await historyOf(past, Math.min(request.older || now, now), present?.revision);
+    const deletedAt = kv === undefined && request.older === 0 ? history.rows[0]?.revision : undefined;
     const rows = history.rows.map(async (row) => ({ ...row, author: await findAuthor(client, BigInt(row.revision)) }));
     return { present, deletedAt, earlier, against, history: { ...history, rows: await Promise.all(rows) } };
   };

@@ -54,7 +54,7 @@ export interface KubernetesObject {
 }
 
 /** Decodes a Kubernetes object. Returns undefined if the value is not one. */
-export function kubernetesOf(value: Buffer): KubernetesObject | undefined {
+export function decodeKubernetes(value: Buffer): KubernetesObject | undefined {
   if (!value.subarray(0, MAGIC.length).equals(MAGIC)) return undefined;
   const tree = new Tree();
   const fields = tree.ofEnvelope(value.subarray(MAGIC.length));
@@ -67,11 +67,11 @@ class Tree {
   #left = FIELDS_MAX;
 
   ofEnvelope(bytes: Buffer): Field[] | undefined {
-    const envelope = partsOf(bytes);
-    const type = partsOf(bytesAt(envelope, 1));
+    const envelope = parseMessage(bytes);
+    const type = parseMessage(bytesAt(envelope, 1));
     if (type === undefined || type.length === 0) return undefined;
     const raw = bytesAt(envelope, 2);
-    const object = partsOf(raw);
+    const object = parseMessage(raw);
     return [
       ...this.#ofMessage(type, { 1: ['apiVersion'], 2: ['kind'] }, 0),
       ...(object === undefined ? [this.#leaf('raw', raw)] : this.#ofMessage(object, { 1: ['metadata', METADATA] }, 0)),
@@ -88,7 +88,7 @@ class Tree {
       const [name, kind] = schema[number] ?? [`#${number}`];
       if (typeof value === 'bigint') fields.push({ name, value: String(value) });
       else if (kind === 'map') {
-        const [entries, pair] = [maps.get(name) ?? [], partsOf(value)];
+        const [entries, pair] = [maps.get(name) ?? [], parseMessage(value)];
         if (entries.length === 0) fields.push({ name, fields: entries });
         maps.set(name, entries);
         entries.push(this.#leaf(bytesAt(pair, 1).toString(), bytesAt(pair, 2)));
@@ -98,7 +98,7 @@ class Tree {
   }
 
   #ofBytes(name: string, bytes: Buffer, kind: Schema | 'time' | undefined, depth: number): Field {
-    const parts = kind === undefined && isPlain(bytes) ? undefined : partsOf(bytes);
+    const parts = kind === undefined && isPlain(bytes) ? undefined : parseMessage(bytes);
     if (parts === undefined) return this.#leaf(name, bytes);
     if (kind !== 'time') return { name, fields: this.#ofMessage(parts, kind ?? {}, depth + 1) };
     const seconds = parts[0]?.value;
@@ -148,7 +148,7 @@ function bytesAt(parts: readonly Part[] | undefined, number: number): Buffer {
  * Splits a protobuf message into its fields, or returns undefined if the bytes are not a message. Fixed-width numbers
  * are not supported, because Kubernetes uses none.
  */
-function partsOf(bytes: Buffer): Part[] | undefined {
+function parseMessage(bytes: Buffer): Part[] | undefined {
   let at = 0;
   const varint = (): bigint | undefined => {
     for (let [value, shift] = [0n, 0n]; at < bytes.length && shift < 70n; shift += 7n) {

@@ -11,7 +11,7 @@ import { leaseText, readLease } from '../../../../shared/ops/values.ts';
 import type { KeyValue } from '../../../../shared/wire/gen-store/etcd/kv.ts';
 import { LeaseService } from '../../../../shared/wire/gen-store/etcd/rpc.ts';
 import type { LeaseTimeToLiveResponse, RangeResponse } from '../../../../shared/wire/gen-store/etcd/rpc.ts';
-import type { InStore, Leases, Line, Lines, Unlisted } from '../../api/store.ts';
+import type { InStore, Leases, LockQueue, LockQueues, Unlisted } from '../../api/store.ts';
 import { keyBytes, keyText, previewOf } from './bytes.ts';
 import { live } from './live.ts';
 import { readableParts } from './reader.ts';
@@ -40,23 +40,23 @@ interface Listed {
 type Ask = () => Promise<readonly { readonly ID: bigint }[]>;
 
 /** A cached queue. `mark` is a fingerprint that changes when its first keys or its length change. */
-interface Known {
-  readonly line: Line;
+interface CachedQueue {
+  readonly line: LockQueue;
   readonly mark: string;
 }
 
 export function followLeases(
   reader: Reader,
-  wish: Paged & { readonly lease?: string | undefined },
+  query: Paged & { readonly lease?: string | undefined },
   signal: AbortSignal,
   all: LeaseIds,
 ): AsyncIterable<Leases> {
   const look = async (): Promise<Leases> => {
     const { ids, total, isLimited }: Listed =
-      wish.lease === undefined
-        ? await idsFrom(reader, wish, signal, all)
-        : { ids: [readLease(wish.lease)], total: 1, isLimited: false };
-    const rows = await leasesOf(reader.client, ids.slice(0, LEASE_ROWS), signal, (lease) => ({
+      query.lease === undefined
+        ? await idsFrom(reader, query, signal, all)
+        : { ids: [readLease(query.lease)], total: 1, isLimited: false };
+    const rows = await fetchLeases(reader.client, ids.slice(0, LEASE_ROWS), signal, (lease) => ({
       id: leaseText(lease.ID),
       left: Number(lease.TTL),
       granted: Number(lease.grantedTTL),
@@ -68,25 +68,30 @@ export function followLeases(
   return live({ stamp: () => Promise.resolve(performance.now()), look, everyMs: 1_000 }, signal);
 }
 
-export function followLines(reader: Reader, wish: Paged, signal: AbortSignal, all: LeaseIds): AsyncIterable<Lines> {
+export function followLines(
+  reader: Reader,
+  query: Paged,
+  signal: AbortSignal,
+  all: LeaseIds,
+): AsyncIterable<LockQueues> {
   const { client } = reader;
   let listed: Listed;
-  let known = new Map<string, Known>();
+  let known = new Map<string, CachedQueue>();
   const stamp = async (): Promise<string> => {
     // Get the store's revision from a lease request, because reading a key would need the right to that key.
     const request = { ID: 0n, keys: false };
     const { header } = await client.ask(LeaseService.leaseTimeToLive, request, { effect: 'none', signal });
-    listed = await idsFrom(reader, wish, signal, all);
+    listed = await idsFrom(reader, query, signal, all);
     return [header?.revision, listed.total, ...listed.ids].join();
   };
-  const look = async (): Promise<Lines> => {
+  const look = async (): Promise<LockQueues> => {
     const { ids, total, isLimited } = listed;
     const { names, examined } = await namesAmong(client, ids.slice(0, LINE_LEASES), signal);
-    const lines: Known[] = [];
+    const lines: CachedQueue[] = [];
     // Read the queues one at a time, because the values of each may take megabytes.
     for (const name of names)
       try {
-        lines.push(await lineNamed(client, name, signal, known.get(name)));
+        lines.push(await readQueue(client, name, signal, known.get(name)));
       } catch (error) {
         // Skip a queue that the user may not read. Users can have access to their own key but not to the others in its
         // queue.
@@ -100,18 +105,18 @@ export function followLines(reader: Reader, wish: Paged, signal: AbortSignal, al
 }
 
 /** Lists the lease ids of one page. They are sorted by id, so that rows do not move when leases are renewed. */
-async function idsFrom(reader: Reader, wish: Paged, signal: AbortSignal, all: LeaseIds): Promise<Listed> {
+async function idsFrom(reader: Reader, query: Paged, signal: AbortSignal, all: LeaseIds): Promise<Listed> {
   const { client, user, readable } = reader;
   const list = async (): ReturnType<Ask> =>
     (await client.ask(LeaseService.leaseLeases, {}, { effect: 'none', signal })).leases;
   let isLimited = false;
-  const sorted = await all.of(JSON.stringify([wish.store, user]), list).catch((error: unknown) => {
+  const sorted = await all.of(JSON.stringify([query.store, user]), list).catch((error: unknown) => {
     // Like etcd, the store refuses the whole list if one lease has a key that the user may not read.
     if (readable === undefined || !hasReason(error, 'permission-denied')) throw error;
     isLimited = true;
-    return all.of(JSON.stringify([wish.store, user, 'by keys']), () => leasesOfReadableKeys(reader, signal));
+    return all.of(JSON.stringify([query.store, user, 'by keys']), () => leasesOfReadableKeys(reader, signal));
   });
-  const first = BigInt.asUintN(64, readLease(wish.from || '0'));
+  const first = BigInt.asUintN(64, readLease(query.from || '0'));
   const at = sorted.findIndex((id) => id >= first);
   const ids = at < 0 ? [] : [...sorted.subarray(at, at + LINE_LEASES + 1)];
   return { ids: ids.map((id) => BigInt.asIntN(64, id)), total: sorted.length, isLimited };
@@ -139,7 +144,7 @@ type Lease = LeaseTimeToLiveResponse & { readonly unlisted: Unlisted | undefined
  * Fetches leases in parallel, and skips those that have ended. Each is reduced by `shown` as soon as it arrives,
  * because its list of keys may take megabytes.
  */
-async function leasesOf<T>(
+async function fetchLeases<T>(
   client: StoreClient,
   ids: readonly bigint[],
   signal: AbortSignal,
@@ -178,7 +183,7 @@ async function namesAmong(
   const names = new Set<string>();
   const upTo = (examined: number): { names: string[]; examined: number } => ({ names: [...names].sort(), examined });
   for (let at = 0; at < ids.length; at += LEASE_ROWS)
-    for (const { ID, lines } of await leasesOf(client, ids.slice(at, at + LEASE_ROWS), signal, linesOf)) {
+    for (const { ID, lines } of await fetchLeases(client, ids.slice(at, at + LEASE_ROWS), signal, linesOf)) {
       for (const name of lines) names.add(name);
       if (names.size >= LINE_ROWS) return upTo(ids.indexOf(ID) + 1);
     }
@@ -186,11 +191,16 @@ async function namesAmong(
 }
 
 /** Reads a queue. The store cannot truncate values, so they are fetched only if the queue has changed since `known`. */
-async function lineNamed(client: StoreClient, name: string, signal: AbortSignal, known?: Known): Promise<Known> {
+async function readQueue(
+  client: StoreClient,
+  name: string,
+  signal: AbortSignal,
+  known?: CachedQueue,
+): Promise<CachedQueue> {
   const bytes = keyBytes(name);
   const length = Number((await read(client, { ...lineOf(bytes), countOnly: true }, { signal })).count);
   if (length > SORTED_MAX) return { line: { ...lineWith(name, [], length), kind: 'crowded' }, mark: '' };
-  const first = async (keysOnly: boolean): Promise<Known> => {
+  const first = async (keysOnly: boolean): Promise<CachedQueue> => {
     const upTo = (limit: number): Promise<RangeResponse> =>
       read(client, { ...firstOf(bytes), limit: BigInt(limit), keysOnly }, { signal });
     // If the response is too large, ask for a single key, which always fits.
@@ -206,7 +216,7 @@ async function lineNamed(client: StoreClient, name: string, signal: AbortSignal,
   return mark === known?.mark ? known : { ...(await first(false)), mark };
 }
 
-function lineWith(name: string, kvs: readonly KeyValue[], length: number): Line {
+function lineWith(name: string, kvs: readonly KeyValue[], length: number): LockQueue {
   const places = kvs.map(({ key, value, createRevision, lease }, at) => ({
     key: keyText(key),
     preview: previewOf(value),
@@ -224,7 +234,7 @@ function lineWith(name: string, kvs: readonly KeyValue[], length: number): Line 
  * a second old.
  */
 const LEASES_PER_MS = 5;
-const KEPT_MS_MAX = 60_000;
+const CACHE_MS_MAX = 60_000;
 
 /**
  * Caches the lease ids of each store and user. etcd's API cannot page through leases, so all pages of one user share a
@@ -242,7 +252,7 @@ export class LeaseIds {
     if (kept !== undefined) return kept.catch(() => this.of(name, ask));
     const list = ask().then((leases) => BigUint64Array.from(leases, ({ ID }) => ID).sort());
     const forget = (): boolean => this.#lists.delete(name);
-    list.then(({ length }) => setTimeout(forget, Math.min(length / LEASES_PER_MS, KEPT_MS_MAX)).unref(), forget);
+    list.then(({ length }) => setTimeout(forget, Math.min(length / LEASES_PER_MS, CACHE_MS_MAX)).unref(), forget);
     this.#lists.set(name, list);
     return list;
   }

@@ -7,7 +7,7 @@ import { DEFAULT_TIMING } from '../../../../shared/base/timing.ts';
 import { readableParts } from './reader.ts';
 import type { Reader } from './reader.ts';
 
-export const LOOK_MS = 4 * DEFAULT_TIMING.heartbeatMs;
+export const POLL_MS = 4 * DEFAULT_TIMING.heartbeatMs;
 /**
  * After each poll, a feed sleeps at least this many times as long as the poll took, so that an expensive page cannot
  * keep a learner busy.
@@ -15,7 +15,7 @@ export const LOOK_MS = 4 * DEFAULT_TIMING.heartbeatMs;
 const REST = 4;
 const REST_MS_MAX = 10_000;
 
-export interface Looking<T> {
+export interface PollOptions<T> {
   /**
    * Returns a cheap token that changes whenever the result of `look` may have changed. Calling it also detects an
    * unreachable store.
@@ -30,7 +30,7 @@ export interface Looking<T> {
 
 /** Calls `look` whenever the stamp has changed, and yields each result that differs from the previous one. */
 export async function* live<T>(
-  { stamp, look, seen, everyMs = LOOK_MS }: Looking<T>,
+  { stamp, look, seen, everyMs = POLL_MS }: PollOptions<T>,
   signal: AbortSignal,
 ): AsyncGenerator<T> {
   let stamped: number | string | undefined = seen;

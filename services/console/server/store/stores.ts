@@ -13,7 +13,7 @@ import type { Learner, Listed } from '../../../../shared/ops/store/served.ts';
 import { UsageError } from '../../../../shared/ops/usage.ts';
 import { AuthService } from '../../../../shared/wire/gen-store/etcd/rpc.ts';
 import type { StoreUser } from '../../api/protocol.ts';
-import type { Setting } from '../route.ts';
+import type { ConsoleContext } from '../route.ts';
 
 const LOGIN = 'press “Log in to the store”';
 
@@ -28,7 +28,7 @@ export interface OpenStore {
 }
 
 export class Stores {
-  readonly #setting: Setting;
+  readonly #context: ConsoleContext;
   readonly #created: () => Promise<Listed>;
   readonly #served: () => Promise<Pick<Listed, 'stores'> & { readonly learners: Learner[] }>;
 
@@ -36,12 +36,12 @@ export class Stores {
    * `share` wraps a lookup so that concurrent read requests can reuse its result. Actions must not share lookups: a
    * lookup that began before the action could direct it to a different store.
    */
-  constructor(setting: Setting, share = <T>(lookUp: () => Promise<T>): (() => Promise<T>) => lookUp) {
-    this.#setting = setting;
+  constructor(context: ConsoleContext, share = <T>(lookUp: () => Promise<T>): (() => Promise<T>) => lookUp) {
+    this.#context = context;
     this.#created = share(() => this.#list());
     this.#served = share(async () => {
       const { stores, cluster } = await this.#created();
-      return { stores, learners: await askLearners(await setting.reach(), cluster, setting.stopping) };
+      return { stores, learners: await askLearners(await context.reach(), cluster, context.stopping) };
     });
   }
 
@@ -54,7 +54,7 @@ export class Stores {
    * deleted store can be given to a new one.
    */
   async open(name: string, pageUser: StoreUser | undefined): Promise<OpenStore> {
-    const { env, patienceMs: timeoutMs } = this.#setting;
+    const { env, callTimeoutMs: timeoutMs } = this.#context;
     let client: StoreClient | undefined;
     try {
       const user = pageUser ?? parseUser(env['SYNOD_USER'] === '' ? undefined : env['SYNOD_USER'], 'SYNOD_USER', env);
@@ -72,7 +72,7 @@ export class Stores {
   }
 
   async #find(name: string): Promise<StoreAddresses> {
-    const { env } = this.#setting;
+    const { env } = this.#context;
     const tls = findTlsFiles({}, env);
     if (name === DEFAULT_STORE.name) return findStore({}, tls, { env, listens, storeUrlAt });
     const { stores, learners } = await this.#served();
@@ -84,7 +84,7 @@ export class Stores {
   }
 
   async #list(): Promise<Listed> {
-    const { reach, patienceMs, stopping } = this.#setting;
+    const { reach, callTimeoutMs: patienceMs, stopping } = this.#context;
     const { endpoints, tls } = await reach();
     if (!endpoints.roles.includes('learner')) return { stores: [], cluster: '' };
     const learners = endpoints.reachable('learner');

@@ -5,7 +5,7 @@ import { isTooLarge, spanOf } from '../../../../shared/client/store/keys.ts';
 import { read } from '../../../../shared/client/store/store.ts';
 import type { KeyValue } from '../../../../shared/wire/gen-store/etcd/kv.ts';
 import type { RangeResponse } from '../../../../shared/wire/gen-store/etcd/rpc.ts';
-import type { Finding, KeyPage, KeyRow, Search } from '../../api/store.ts';
+import type { KeyQuery, KeyPage, KeyRow, Search } from '../../api/store.ts';
 import { bufferOf, keyBytes, keyText } from './bytes.ts';
 import { live, revisionAt } from './live.ts';
 import { isLimitedIn, readableParts } from './reader.ts';
@@ -20,7 +20,7 @@ const KEYS_PER_ROW = 4;
 /** After more than this many exhausted windows in a row, the next read covers the whole remaining range. */
 const EMPTY_MAX = 3;
 
-type Wish = Omit<Finding, 'store'>;
+type FolderQuery = Omit<KeyQuery, 'store'>;
 
 /** Reads up to `limit` keys in [key, rangeEnd), without their values. */
 export type Seek = (
@@ -68,11 +68,11 @@ function seekReadable(reader: Reader, signal: AbortSignal): Seek {
  * that share the common prefix of the last two rows. Whenever the window is exhausted, its prefix is shortened by one
  * byte.
  */
-export async function listKeys(seek: Seek, wish: Wish): Promise<KeyPage> {
-  const folder = keyBytes(wish.folder);
-  const prefix = Buffer.concat([folder, keyBytes(wish.find)]);
+export async function listKeys(seek: Seek, request: FolderQuery): Promise<KeyPage> {
+  const folder = keyBytes(request.folder);
+  const prefix = Buffer.concat([folder, keyBytes(request.find)]);
   const found: Entry[] = [];
-  let at = startOf(prefix, wish.from);
+  let at = startOf(prefix, request.from);
   let window: Uint8Array = prefix;
   let total: number | undefined;
   for (let [limit, empty] = [PAGE_ROWS + 1, 0]; found.length <= PAGE_ROWS;) {
@@ -135,10 +135,10 @@ function commonOf(a: Uint8Array, b: Uint8Array): Uint8Array {
  * Searches key names, and yields the progress after each read. Stops at a full page, at the last key, or after
  * `SEARCH_KEYS` keys.
  */
-export async function* searchKeys(seek: Seek, wish: Wish): AsyncGenerator<Search> {
-  const [folder, part] = [keyBytes(wish.folder), keyBytes(wish.find)];
+export async function* searchKeys(seek: Seek, request: FolderQuery): AsyncGenerator<Search> {
+  const [folder, part] = [keyBytes(request.folder), keyBytes(request.find)];
   const rows: KeyRow[] = [];
-  let at = startOf(folder, wish.from);
+  let at = startOf(folder, request.from);
   for (let [examined, isRunning] = [0, true]; isRunning;) {
     const { kvs, count } = await seek(at, endOf(folder), STEP_KEYS);
     const total = examined + Number(count);
@@ -156,10 +156,13 @@ export async function* searchKeys(seek: Seek, wish: Wish): AsyncGenerator<Search
   }
 }
 
-export function followKeys(reader: Reader, wish: Finding, signal: AbortSignal): AsyncIterable<KeyPage> {
-  const prefix = keyBytes(wish.folder + wish.find);
+export function followKeys(reader: Reader, request: KeyQuery, signal: AbortSignal): AsyncIterable<KeyPage> {
+  const prefix = keyBytes(request.folder + request.find);
   const isLimited = isLimitedIn(reader, spanOf(prefix, true));
-  const look = async (): Promise<KeyPage> => ({ ...(await listKeys(seekReadable(reader, signal), wish)), isLimited });
+  const look = async (): Promise<KeyPage> => ({
+    ...(await listKeys(seekReadable(reader, signal), request)),
+    isLimited,
+  });
   return live({ stamp: () => revisionAt(reader, prefix, signal), look }, signal);
 }
 
@@ -167,12 +170,12 @@ export function followKeys(reader: Reader, wish: Finding, signal: AbortSignal): 
  * Yields the progress of the first search. Whenever the store changes, it searches again and yields only the final
  * result.
  */
-export async function* followSearch(reader: Reader, wish: Finding, signal: AbortSignal): AsyncGenerator<Search> {
-  const folder = keyBytes(wish.folder);
+export async function* followSearch(reader: Reader, request: KeyQuery, signal: AbortSignal): AsyncGenerator<Search> {
+  const folder = keyBytes(request.folder);
   const isLimited = isLimitedIn(reader, spanOf(folder, true));
   const stamp = (): Promise<number> => revisionAt(reader, folder, signal);
   async function* search(): AsyncGenerator<Search> {
-    for await (const step of searchKeys(seekReadable(reader, signal), wish)) yield { ...step, isLimited };
+    for await (const step of searchKeys(seekReadable(reader, signal), request)) yield { ...step, isLimited };
   }
   const seen = await stamp();
   yield* search();

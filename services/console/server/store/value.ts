@@ -8,7 +8,7 @@ import { isCrlf } from '../../api/characters.ts';
 import { DRAFT_MAX } from '../../api/store.ts';
 import type { Draft, Field, Form, Version } from '../../api/store.ts';
 import { bufferOf } from './bytes.ts';
-import { kubernetesOf } from './kubernetes.ts';
+import { decodeKubernetes } from './kubernetes.ts';
 
 /** The maximum number of characters shown of a text or JSON value. */
 const SHOWN_MAX = 65_536;
@@ -21,10 +21,10 @@ const ROW_BYTES = 16;
 const PARTS_MAX = 50_000;
 
 /** Formats a value in the `wanted` form if that suits it, and otherwise in the best form. */
-export function versionOf(kv: KeyValue, wanted: Form | undefined): Version {
+export function formatVersion(kv: KeyValue, wanted: Form | undefined): Version {
   const value = bufferOf(kv.value);
   const text = isUtf8(value) ? value.toString() : undefined;
-  const object = kubernetesOf(value);
+  const object = decodeKubernetes(value);
   const isPlain = text !== undefined && !/[^\P{Cc}\t\n\r]/u.test(text);
   const forms: Form[] = isPlain ? ['text', 'hex'] : ['hex', 'text'];
   if (text !== undefined && isJson(text)) forms.unshift('json');
@@ -120,7 +120,7 @@ function draftOf(value: Buffer, text: string | undefined): Draft | undefined {
   return 3 * value.length > DRAFT_MAX ? undefined : { form: 'hex', text: rowsOf(value).map(digitsOf).join('\n') };
 }
 
-export function valueOf({ form, text }: Draft): Buffer {
+export function parseDraft({ form, text }: Draft): Buffer {
   if (form !== 'hex') return Buffer.from(form === 'crlf' ? text.replaceAll(/\r?\n/g, '\r\n') : text);
   const digits = text.replaceAll(/\s/g, '');
   if (digits.length % 2 === 0 && /^[0-9a-f]*$/i.test(digits)) return Buffer.from(digits, 'hex');
