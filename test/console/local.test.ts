@@ -81,7 +81,7 @@ test('a killed member stays down until it is revived or the console ends, and a 
       data: harness.folder,
       faults,
       say,
-      main: join(ROOT, 'test/console/hurting.mjs'),
+      main: join(ROOT, 'test/console/stand-in.mjs'),
     });
     consoles.push(served);
     served.start(cluster);

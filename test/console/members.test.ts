@@ -9,7 +9,7 @@ import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import type { Browser, Locator, Page } from 'playwright-core';
 import { filesFor, tlsVariables } from '../../services/local/certificates.ts';
 import type { RunningConsole } from '../../services/console/server/console.ts';
-import { LOGS_MAX } from '../../services/console/server/overview/asker.ts';
+import { LOGS_MAX } from '../../services/console/server/overview/poller.ts';
 import { clientHeader } from '../../shared/client/client.ts';
 import { connect } from '../../shared/client/index.ts';
 import type { SynodClient } from '../../shared/client/index.ts';

@@ -2,7 +2,7 @@ import { Readable } from 'node:stream';
 import * as z from 'zod';
 import type { OverviewApi } from '../api/overview.ts';
 import { DEFAULT_TIMING } from '../../../shared/base/timing.ts';
-import { StatusPoller } from './overview/asker.ts';
+import { StatusPoller } from './overview/poller.ts';
 import { Live } from './overview/live.ts';
 import { recordedOverview } from './overview/recorded.ts';
 import { forPage } from './overview/draw.ts';

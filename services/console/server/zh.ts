@@ -55,7 +55,7 @@ export const CHINESE = {
   'Too few acceptors take part to elect a leader. The log may be left without one.':
     '能参与的接受者太少，无法选出领导者。该日志可能因此没有领导者。',
 
-  // members/picture.ts
+  // members/view.ts
   'No disk that has left is needed any more.': '不再需要任何已退出的磁盘。',
   'The acceptors that answer have finished this change. Delete no old disk until the others answer, too.':
     '有应答的接受者都已完成此变更。其余接受者应答之前，不要删除任何旧磁盘。',
@@ -172,7 +172,7 @@ export const CHINESE = {
   'The console has stopped.': '控制台已停止。',
   'It was stopped.': '导览已被停止。',
 
-  // play/hurts.ts
+  // play/faults.ts
   'a fault at {member}': '{member} 上的故障',
 
   // play/playground.ts

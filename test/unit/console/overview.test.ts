@@ -4,7 +4,7 @@ import type { sendUnaryData } from '@grpc/grpc-js';
 import { expect, test } from '@jest/globals';
 import type { Overview } from '../../../services/console/api/overview.ts';
 import { rowOf } from '../../../services/console/server/members/rows.ts';
-import { StatusPoller } from '../../../services/console/server/overview/asker.ts';
+import { StatusPoller } from '../../../services/console/server/overview/poller.ts';
 import { Live } from '../../../services/console/server/overview/live.ts';
 import { recordedOverview } from '../../../services/console/server/overview/recorded.ts';
 import type { Traced } from '../../../shared/client/trace-merge.ts';

@@ -5,7 +5,7 @@
 import { afterEach, describe, expect, jest, test } from '@jest/globals';
 import type { ProbeSample, FaultSpec } from '../../../services/console/api/play.ts';
 import { Audience } from '../../../services/console/server/play.ts';
-import { FaultInjector } from '../../../services/console/server/play/hurts.ts';
+import { FaultInjector } from '../../../services/console/server/play/faults.ts';
 import { hintOf, outcomeOf, toTaskCluster, stepAfter } from '../../../services/console/server/play/task.ts';
 import type { TaskCluster } from '../../../services/console/server/play/task.ts';
 import { withHealing } from '../../../services/console/server/play/tour.ts';

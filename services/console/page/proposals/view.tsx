@@ -15,7 +15,7 @@ import { StoreLogin } from '../store/login.tsx';
 import { parseRevision } from '../store/place.ts';
 import { clock, count, duration } from '../units.ts';
 import { Filters, TestButton, Transport } from './controls.tsx';
-import { useFrozen } from './held.ts';
+import { useFrozen } from './frozen.ts';
 import { Lanes, Strip } from './lanes.tsx';
 import { OneProposal, lanesHint } from './one.tsx';
 import { FirstWrite } from './writes.tsx';

@@ -18,7 +18,7 @@ import { Leading } from '../../../../shared/wire/gen/synod/v1/proposer.ts';
 import { keyOf } from '../../api/overview.ts';
 import type { LogLine, MemberState, Overview, Since, Trouble, Wait } from '../../api/overview.ts';
 import type { Text } from '../../api/protocol.ts';
-import { LOGS_MAX } from './asker.ts';
+import { LOGS_MAX } from './poller.ts';
 import {
   backupOf,
   bannerOf,

@@ -8,7 +8,7 @@ import type { ProbeSample, FaultLine, Playground, TaskStep } from '../../api/pla
 import type { Text, Assessment } from '../../api/protocol.ts';
 import { listText, verbatim } from '../../../../shared/ops/language.ts';
 import { votesText } from '../../../../shared/ops/diagnosis/render.ts';
-import { hasFault } from './hurts.ts';
+import { hasFault } from './faults.ts';
 import { text } from '../language.ts';
 
 /**

@@ -16,7 +16,7 @@ import { whoOf } from '../../../../shared/ops/member.ts';
 import type { Certificate, ChangeProgress, MemberDetail, MemberRow, Members } from '../../api/members.ts';
 import type { Text, Assessment } from '../../api/protocol.ts';
 import { keyOf } from '../../api/overview.ts';
-import { LOGS_MAX } from '../overview/asker.ts';
+import { LOGS_MAX } from '../overview/poller.ts';
 import { byKindAndName, countStores, firstOf, forPage, describeFinding } from '../overview/draw.ts';
 import type { ClusterPoll } from '../overview/live.ts';
 import { lossesNow, quorumsOf, verdict } from './quorums.ts';
