@@ -45,7 +45,7 @@ export function withConfigured(
       later !== undefined ||
       endpoints.portBase !== undefined ||
       ofRole.some(({ place }) => place.lasting !== undefined);
-    const seen = { source: endpoints.source, isTold: isSearched || hasHearer(members) };
+    const seen = { source: endpoints.source, isSearchComplete: isSearched || hasHearer(members) };
     const stray = role === 'acceptor' && members.some(namesAcceptors) ? ({ standby: 'unlisted' } as const) : {};
     if (known === undefined && later === undefined) return ofRole;
     // A list of endpoints that predates a host's removal still names that host's members.
@@ -94,7 +94,7 @@ function namesAcceptors({ said, standby }: Member): boolean {
 }
 
 /**
- * Matches the polled members of a role with the configured ones (`known`). If `isTold`, a configured member that nobody
+ * Matches the polled members of a role with the configured ones (`known`). If `isSearchComplete`, a configured member that nobody
  * hears from counts as missing rather than as not asked. `stray` is the marker for an unresponsive address at which no
  * member is expected.
  */
@@ -102,7 +102,7 @@ function matched(
   role: RoleName,
   members: readonly Member[],
   known: ReadonlyMap<number, Known>,
-  { source, isSearchComplete: isTold }: { readonly source: string; readonly isSearchComplete: boolean },
+  { source, isSearchComplete: isSearchComplete }: { readonly source: string; readonly isSearchComplete: boolean },
   stray: Pick<Member, 'standby'> = {},
 ): Member[] {
   const left = new Map(known);
@@ -132,7 +132,7 @@ function matched(
     const why = `no address of it is found in ${source}`;
     const place = { role, id, address, listening: false };
     if (heardBy !== undefined) return { place, id, said: `${why}; ${heardBy} hears it`, absent: 'not asked' };
-    return isTold
+    return isSearchComplete
       ? { place, id, said: `${why}, and no other member hears it`, absent: 'missing' }
       : { place, id, said: why, absent: 'not asked' };
   });

@@ -169,7 +169,7 @@ test('a store sees one connection for every 16 feeds that begin together', async
   };
   server.addService({ range: KVService.range, memberList: ClusterService.memberList }, { range, memberList });
   const port = await promisify(server.bindAsync.bind(server))('127.0.0.1:0', ServerCredentials.createInsecure());
-  const context = { env: { SYNOD_ENDPOINT: `127.0.0.1:${port}` }, patienceMs: 60_000 } as unknown as ConsoleContext;
+  const context = { env: { SYNOD_ENDPOINT: `127.0.0.1:${port}` }, callTimeoutMs: 60_000 } as unknown as ConsoleContext;
   const route = storeRoutes(context)['store.keys'];
   const wish = { store: DEFAULT_STORE, folder: '', find: '', from: '' };
   try {

@@ -12,7 +12,7 @@ import type { MovePreview, MoveRequest } from '../../api/members.ts';
 import type { Text, Assessment } from '../../api/protocol.ts';
 import type { ClusterPoll } from '../overview/live.ts';
 import type { ConsoleContext } from '../route.ts';
-import { standingOf } from './picture.ts';
+import { standingOf } from './view.ts';
 import { hasQuorum, verdict } from './quorums.ts';
 import { stateOf } from './rows.ts';
 import { shellName } from '../../../../shared/ops/text.ts';
