@@ -212,11 +212,11 @@ async function sayMissingValues(
     const learners = (await gather(reach, { all: false, logsMax: 0 })).filter(({ place }) => place.role === 'learner');
     const running = learners
       .filter(({ place }) => cluster.refusal('learner', place.id) === undefined)
-      .map(({ said }) => said);
-    const haveAllAnswered = running.every((said) => typeof said !== 'string');
+      .map(({ response }) => response);
+    const haveAllAnswered = running.every((response) => typeof response !== 'string');
     const missing = haveAllAnswered ? missingValues(learners) : undefined;
     if (missing !== undefined) say(`\nVALUES ARE MISSING: ${lineOf({ reason: missing })} ${advice}.`);
-    if (missing !== undefined || (haveAllAnswered && running.every((said) => isReady(said)))) return;
+    if (missing !== undefined || (haveAllAnswered && running.every((response) => isReady(response)))) return;
     await sleep(DEFAULT_TIMING.callMs, undefined, { ref: false });
   }
 }

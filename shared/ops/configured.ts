@@ -6,7 +6,7 @@ import { findList } from './diagnosis/zones.ts';
 import { ROLES } from './endpoints.ts';
 import type { Endpoints, RoleName } from './endpoints.ts';
 import { ON_WIRE, isHeard } from './member.ts';
-import { laterOf } from './later.ts';
+import { findLatestConfiguration } from './later.ts';
 import type { Member } from './member.ts';
 
 /** A member as it appears in other members' settings. */
@@ -38,7 +38,7 @@ export function withConfigured(
     const ofRole = members.filter(({ place }) => place.role === role);
     if (!endpoints.roles.includes(role)) return ofRole;
     const known = knownOf(role, members);
-    const later = role === 'acceptor' ? laterOf(members) : undefined;
+    const later = role === 'acceptor' ? findLatestConfiguration(members) : undefined;
     // An explicit list of addresses may simply omit a member. DNS, local ports and a later configuration cover all
     // members, so there an absent one is really missing.
     const isSearched =
@@ -50,9 +50,9 @@ export function withConfigured(
     if (known === undefined && later === undefined) return ofRole;
     // A list of endpoints that predates a host's removal still names that host's members.
     const hasRemoved = role !== 'acceptor' && findList(members)?.removed.some((each) => each.role === role) === true;
-    const isExpected = ({ place, said }: Member): boolean =>
+    const isExpected = ({ place, response }: Member): boolean =>
       !hasRemoved ||
-      typeof said !== 'string' ||
+      typeof response !== 'string' ||
       [...(known?.values() ?? [])].some(({ address }) => address === place.address);
     if (later === undefined) return matched(role, ofRole.filter(isExpected), known ?? new Map(), seen, stray);
     // R17: use the latest configuration, because settings and lagging members may still name removed acceptors.
@@ -76,20 +76,24 @@ export function unknownAcceptors(members: readonly Member[]): number[] {
 export function isAnotherHeard(role: RoleName, members: readonly Member[]): boolean {
   const ids = members.flatMap(({ id, place }) => (place.role === role ? id : []));
   return members.some(
-    ({ said }) =>
-      typeof said !== 'string' &&
-      said.status.links.some((link) => link.role === ON_WIRE[role] && !ids.includes(link.id) && isHeard(said, link)),
+    ({ response }) =>
+      typeof response !== 'string' &&
+      response.status.links.some(
+        (link) => link.role === ON_WIRE[role] && !ids.includes(link.id) && isHeard(response, link),
+      ),
   );
 }
 
 function hasHearer(members: readonly Member[]): boolean {
-  return members.some(({ said }) => typeof said !== 'string' && said.role !== 'acceptor');
+  return members.some(({ response }) => typeof response !== 'string' && response.role !== 'acceptor');
 }
 
 /** Whether a member reports any links to acceptors. An acceptor implemented in another language may report none. */
-function namesAcceptors({ said, standby }: Member): boolean {
+function namesAcceptors({ response, standby }: Member): boolean {
   return (
-    typeof said !== 'string' && standby === undefined && said.status.links.some(({ role }) => role === ON_WIRE.acceptor)
+    typeof response !== 'string' &&
+    standby === undefined &&
+    response.status.links.some(({ role }) => role === ON_WIRE.acceptor)
   );
 }
 
@@ -107,15 +111,15 @@ function matched(
 ): Member[] {
   const left = new Map(known);
   const isDownAtHome = (id: number): boolean =>
-    members.some(({ place, said }) => typeof said === 'string' && place.address === known.get(id)?.address);
+    members.some(({ place, response }) => typeof response === 'string' && place.address === known.get(id)?.address);
   const isElsewhere = (id: number): boolean => known.get(id)?.heardBy !== undefined || isDownAtHome(id);
   // A standby with a member's id does not replace that member in the list while others still hear from the member, or
   // its configured address was polled without a response.
-  for (const { id, said, standby } of members)
-    if (typeof said !== 'string' && (standby === undefined || (standby === 'lost' && !isElsewhere(id))))
+  for (const { id, response, standby } of members)
+    if (typeof response !== 'string' && (standby === undefined || (standby === 'lost' && !isElsewhere(id))))
       left.delete(id);
   const found = members.flatMap((member): Member[] => {
-    if (typeof member.said !== 'string') return [member];
+    if (typeof member.response !== 'string') return [member];
     const { address, listening, lasting } = member.place;
     const named = [...left].find(([, each]) => each.address === address)?.[0];
     // With DNS, the name determines the id. If that member has responded at another address, this one is stale.
@@ -131,10 +135,10 @@ function matched(
   const absent = [...left].map(([id, { address, heardBy }]): Member => {
     const why = `no address of it is found in ${source}`;
     const place = { role, id, address, listening: false };
-    if (heardBy !== undefined) return { place, id, said: `${why}; ${heardBy} hears it`, absent: 'not asked' };
+    if (heardBy !== undefined) return { place, id, response: `${why}; ${heardBy} hears it`, absent: 'not asked' };
     return isSearchComplete
-      ? { place, id, said: `${why}, and no other member hears it`, absent: 'missing' }
-      : { place, id, said: why, absent: 'not asked' };
+      ? { place, id, response: `${why}, and no other member hears it`, absent: 'missing' }
+      : { place, id, response: why, absent: 'not asked' };
   });
   return [...found, ...absent].sort((a, b) => a.id - b.id);
 }
@@ -143,16 +147,18 @@ function matched(
 function knownOf(role: RoleName, members: readonly Member[]): Map<number, Known> | undefined {
   const known = new Map<number, Known>();
   let isKnown = false;
-  for (const { place, id: reporter, said, standby } of members) {
-    if (typeof said === 'string' || standby !== undefined || !CONFIGURED_WITH[role].includes(said.role)) continue;
-    const links = said.status.links.filter((link) => link.role === ON_WIRE[role]);
-    if (links.length === 0 && said.role !== role) continue;
+  for (const { place, id: reporter, response, standby } of members) {
+    if (typeof response === 'string' || standby !== undefined || !CONFIGURED_WITH[role].includes(response.role))
+      continue;
+    const links = response.status.links.filter((link) => link.role === ON_WIRE[role]);
+    if (links.length === 0 && response.role !== role) continue;
     isKnown = true;
-    if (said.role === role) known.set(reporter, { address: place.address, heardBy: undefined });
+    if (response.role === role) known.set(reporter, { address: place.address, heardBy: undefined });
     for (const link of links) {
       const { id, address } = link;
       // Ignore what acceptors report here, because they are slow to notice that another acceptor is gone.
-      const heardBy = isHeard(said, link) && said.role !== 'acceptor' ? `${said.role} ${reporter}` : undefined;
+      const heardBy =
+        isHeard(response, link) && response.role !== 'acceptor' ? `${response.role} ${reporter}` : undefined;
       known.set(id, { address, heardBy: known.get(id)?.heardBy ?? heardBy });
     }
   }

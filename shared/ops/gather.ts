@@ -15,13 +15,13 @@ import { Endpoints } from './endpoints.ts';
 import type { Place } from './endpoints.ts';
 import { withConfigured } from './configured.ts';
 import { findList } from './diagnosis/zones.ts';
-import { laterOf, marked } from './later.ts';
-import type { Member, Said } from './member.ts';
-import { onceEach } from './member.ts';
+import { findLatestConfiguration, markStandby } from './later.ts';
+import type { Member, MemberResponse } from './member.ts';
+import { deduplicateProcesses } from './member.ts';
 
-export type { Member, Said } from './member.ts';
+export type { Member, MemberResponse } from './member.ts';
 
-export interface Wanted {
+export interface GatherOptions {
   /** Fetch only this log. By default, all logs are fetched page by page, up to `logsMax`. */
   readonly log?: string;
   readonly all: boolean;
@@ -39,13 +39,13 @@ const PAGE_LOGS = 1_000;
  * Polls every endpoint, and adds the members that only the others' configurations name. Never rejects. `ask` polls one
  * member.
  */
-export async function gather(reach: Reach, wanted: Wanted, ask = askPlace): Promise<Member[]> {
+export async function gather(reach: Reach, wanted: GatherOptions, ask = pollMember): Promise<Member[]> {
   const { endpoints } = reach;
   const asked = await Promise.all(endpoints.places.map((place) => ask(place, wanted, reach)));
-  const later = laterOf(asked);
+  const later = findLatestConfiguration(asked);
   const unasked = (endpoints.roles.includes('acceptor') ? (later?.members ?? []) : []).filter(
     ({ acceptor, address }) =>
-      !asked.some((each) => each.place.address === address || isMember(marked(each, later), acceptor)),
+      !asked.some((each) => each.place.address === address || isMember(markStandby(each, later), acceptor)),
   );
   const brief = { ...reach, timeoutMs: Math.min(reach.timeoutMs, BRIEF_MS) };
   // A list of endpoints that predates a host's addition lacks that host's members, so poll those too.
@@ -54,8 +54,8 @@ export async function gather(reach: Reach, wanted: Wanted, ask = askPlace): Prom
       isPinned &&
       endpoints.roles.includes(role) &&
       !asked.some(
-        ({ place, said, id: own }) =>
-          place.address === address || (place.role === role && own === id && typeof said !== 'string'),
+        ({ place, response, id: own }) =>
+          place.address === address || (place.role === role && own === id && typeof response !== 'string'),
       ),
   );
   const found = await Promise.all(
@@ -63,14 +63,14 @@ export async function gather(reach: Reach, wanted: Wanted, ask = askPlace): Prom
       ({ role, id, address }) => ask({ role, id, address, listening: true }, wanted, brief),
     ),
   );
-  const answered = found.filter(({ said }) => typeof said !== 'string');
+  const answered = found.filter(({ response }) => typeof response !== 'string');
   // One acceptor can have two addresses, such as a name and an IP address. Keep the address from the configuration.
   const disks = new Set(answered.flatMap((member) => diskOf(member) ?? []));
   const all = [...asked.filter((member) => !disks.has(diskOf(member) ?? '')), ...answered];
   // The second round of responses may name a newer configuration, and `withConfigured` will use that one.
-  const believed = laterOf(all) ?? later;
+  const latest = findLatestConfiguration(all) ?? later;
   return withConfigured(
-    all.map((member) => marked(member, believed)),
+    all.map((member) => markStandby(member, latest)),
     endpoints,
   );
 }
@@ -84,9 +84,10 @@ export async function withPresentAcceptors<R extends Reach>(reach: R, { standbys
   const endpoints = new Endpoints(reach.endpoints.of('acceptor'), source);
   const timeoutMs = Math.min(reach.timeoutMs, BRIEF_MS);
   const members = await gather({ ...reach, endpoints, timeoutMs }, { all: false, logsMax: 0 });
-  if (laterOf(members) === undefined && members.every(({ standby }) => standby === undefined)) return reach;
+  if (findLatestConfiguration(members) === undefined && members.every(({ standby }) => standby === undefined))
+    return reach;
   const acceptors = members
-    .filter(({ standby, said }) => standby !== 'unlisted' || (standbys && typeof said !== 'string'))
+    .filter(({ standby, response }) => standby !== 'unlisted' || (standbys && typeof response !== 'string'))
     .map(({ place, id, standby }) => ({
       ...place,
       id,
@@ -109,7 +110,7 @@ export async function withOwnIds<R extends Reach>(reach: R, roles: readonly Plac
   );
   const timeoutMs = Math.min(reach.timeoutMs, BRIEF_MS);
   const members = await gather({ ...reach, endpoints, timeoutMs }, { all: false, logsMax: 0 });
-  const kept = onceEach(members);
+  const kept = deduplicateProcesses(members);
   const own = places.flatMap((place) => {
     const member = members.find((each) => each.place === place);
     if (member === undefined) return place;
@@ -118,29 +119,30 @@ export async function withOwnIds<R extends Reach>(reach: R, roles: readonly Plac
   return { ...reach, endpoints: new Endpoints(own, source, notFound, portBase) };
 }
 
-function diskOf({ said }: Member): string | undefined {
-  const disk = typeof said !== 'string' && said.role === 'acceptor' ? said.status.introduction?.disk : undefined;
+function diskOf({ response }: Member): string | undefined {
+  const disk =
+    typeof response !== 'string' && response.role === 'acceptor' ? response.status.introduction?.disk : undefined;
   return disk === undefined || disk.length === 0 ? undefined : Buffer.from(disk).toString('hex');
 }
 
-function isMember({ place, id, said, standby }: Member, acceptor: number): boolean {
-  return place.role === 'acceptor' && id === acceptor && typeof said !== 'string' && standby === undefined;
+function isMember({ place, id, response, standby }: Member, acceptor: number): boolean {
+  return place.role === 'acceptor' && id === acceptor && typeof response !== 'string' && standby === undefined;
 }
 
 /** Polls one member. Never rejects: a failure is returned as the member's error message. */
-export async function askPlace(place: Place, wanted: Wanted, reach: Reach): Promise<Member> {
+export async function pollMember(place: Place, wanted: GatherOptions, reach: Reach): Promise<Member> {
   const { role, id, address, listening } = place;
-  if (!listening) return { place, id, said: 'down: nothing listens there' };
+  if (!listening) return { place, id, response: 'down: nothing listens there' };
   let connection: Connection | undefined;
   try {
     connection = await openTo(reach, role, address, reach.timeoutMs);
-    const said = await askMember(connection, place, wanted, reach.timeoutMs);
-    return { place, id: idOf(said) ?? id, said };
+    const response = await askMember(connection, place, wanted, reach.timeoutMs);
+    return { place, id: idOf(response) ?? id, response };
   } catch (error) {
     const isOther = isUnimplemented(error);
     const deniesCaller = error instanceof ClientError && error.code === 'PERMISSION_DENIED';
     const isMissing = error instanceof ClientError && error.reason === 'name-not-found';
-    return { place, id, said: messageOf(error), isOther, deniesCaller, ...(isMissing && { absent: 'missing' }) };
+    return { place, id, response: messageOf(error), isOther, deniesCaller, ...(isMissing && { absent: 'missing' }) };
   } finally {
     connection?.close();
   }
@@ -150,7 +152,12 @@ function isUnimplemented(error: unknown): boolean {
   return error instanceof ClientError && error.code === 'UNIMPLEMENTED';
 }
 
-async function askMember(connection: Connection, place: Place, wanted: Wanted, timeoutMs: number): Promise<Said> {
+async function askMember(
+  connection: Connection,
+  place: Place,
+  wanted: GatherOptions,
+  timeoutMs: number,
+): Promise<MemberResponse> {
   const header = clientHeader();
   const call = { timeoutMs };
   const page = (after: string): { header: typeof header; log: string; after: string; limit: number; all: boolean } => ({
@@ -186,7 +193,7 @@ async function askMember(connection: Connection, place: Place, wanted: Wanted, t
 
 type AskPage<L> = (after: string) => Promise<{ readonly logs: readonly L[]; readonly more: boolean }>;
 
-async function listLogs<L extends { readonly log: string }>(wanted: Wanted, ask: AskPage<L>): Promise<L[]> {
+async function listLogs<L extends { readonly log: string }>(wanted: GatherOptions, ask: AskPage<L>): Promise<L[]> {
   const first = await pages(wanted, ask, '');
   const last = first[wanted.logsMax - 1]?.log;
   if (wanted.stores !== true || last === undefined) return first;
@@ -194,7 +201,11 @@ async function listLogs<L extends { readonly log: string }>(wanted: Wanted, ask:
   return [...first, ...further.filter(({ log }) => isStoreLog(log))];
 }
 
-async function pages<L extends { readonly log: string }>(wanted: Wanted, ask: AskPage<L>, from: string): Promise<L[]> {
+async function pages<L extends { readonly log: string }>(
+  wanted: GatherOptions,
+  ask: AskPage<L>,
+  from: string,
+): Promise<L[]> {
   const found: L[] = [];
   for (let after = from; found.length < wanted.logsMax;) {
     const { logs, more } = await ask(after).catch((error: unknown) => {
@@ -214,7 +225,7 @@ async function pages<L extends { readonly log: string }>(wanted: Wanted, ask: As
   return found.slice(0, wanted.logsMax);
 }
 
-function idOf(said: Said): number | undefined {
-  const id = said.role === 'acceptor' ? said.status.introduction?.acceptor : said.status.header?.id;
+function idOf(response: MemberResponse): number | undefined {
+  const id = response.role === 'acceptor' ? response.status.introduction?.acceptor : response.status.header?.id;
   return id === 0 ? undefined : id;
 }

@@ -4,33 +4,33 @@ import type { Configuration } from '../membership/configuration.ts';
 import { standbyKind } from '../membership/refusals.ts';
 import { readConfiguration } from '../wire/codec/configuration.ts';
 import { Role } from '../wire/gen/synod/v1/common.ts';
-import type { Member, Said } from './member.ts';
+import type { Member, MemberResponse } from './member.ts';
 
 /**
  * Returns the newest configuration that a trusted member reports, or undefined while the cluster is in its first
  * configuration.
  */
-export function laterOf(members: readonly Member[]): Configuration | undefined {
-  const answers = members.flatMap(({ place, said }) =>
-    typeof said === 'string' ? [] : { place, said, later: namedBy(said) },
+export function findLatestConfiguration(members: readonly Member[]): Configuration | undefined {
+  const answers = members.flatMap(({ place, response }) =>
+    typeof response === 'string' ? [] : { place, response, later: namedBy(response) },
   );
-  const known = believed(answers, ({ place: { address, isGuessed = false }, said, later }) => {
-    const acceptors = later?.members ?? said.status.links.filter(({ role }) => role === Role.ROLE_ACCEPTOR);
+  const known = selectTrusted(answers, ({ place: { address, isGuessed = false }, response, later }) => {
+    const acceptors = later?.members ?? response.status.links.filter(({ role }) => role === Role.ROLE_ACCEPTOR);
     return { address, isGuessed, names: acceptors.map((each) => each.address) };
   });
   return known.flatMap(({ later }) => later ?? []).sort((a, b) => b.number - a.number)[0];
 }
 
 /** The number of the configuration that a member is in. */
-export function numberOf({ status }: Said): number {
+export function configurationNumberOf({ status }: MemberResponse): number {
   return status.process?.configuration?.number ?? 1;
 }
 
 /** Returns the member with `standby` set if it is an acceptor that is not part of the configuration. */
-export function marked(member: Member, later: Configuration | undefined): Member {
-  const { said, id } = member;
-  if (typeof said === 'string' || said.role !== 'acceptor') return member;
-  const disk = diskOf(said);
+export function markStandby(member: Member, later: Configuration | undefined): Member {
+  const { response, id } = member;
+  if (typeof response === 'string' || response.role !== 'acceptor') return member;
+  const disk = diskOf(response);
   const known = later?.members.find(({ acceptor }) => acceptor === id);
   const byDisk = known === undefined ? 'unlisted' : known.disk === disk ? undefined : 'lost';
   // The member has moved to a pinned address, and this is a leftover process at another one. That process cannot know
@@ -40,10 +40,11 @@ export function marked(member: Member, later: Configuration | undefined): Member
     return {
       ...member,
       standby: 'unlisted',
-      said: { ...said, status: { ...said.status, silentBecause, refusal: undefined } },
+      response: { ...response, status: { ...response.status, silentBecause, refusal: undefined } },
     };
   }
-  const standby = later !== undefined ? byDisk : said.status.speaks ? undefined : standbyKind(said.status.refusal);
+  const standby =
+    later !== undefined ? byDisk : response.status.speaks ? undefined : standbyKind(response.status.refusal);
   return standby === undefined ? member : { ...member, standby };
 }
 
@@ -55,23 +56,28 @@ export function waitingStandbys(members: readonly Member[]): Member[] {
   const isTaken = (id: number): boolean =>
     members.some(
       (each) =>
-        each.id === id && each.standby === undefined && typeof each.said !== 'string' && each.said.role === 'acceptor',
+        each.id === id &&
+        each.standby === undefined &&
+        typeof each.response !== 'string' &&
+        each.response.role === 'acceptor',
     );
   return members.filter(
-    ({ id, said, standby }) =>
+    ({ id, response, standby }) =>
       standby !== undefined &&
-      typeof said !== 'string' &&
-      said.role === 'acceptor' &&
-      standbyKind(said.status.refusal) === standby &&
+      typeof response !== 'string' &&
+      response.role === 'acceptor' &&
+      standbyKind(response.status.refusal) === standby &&
       !isTaken(id),
   );
 }
 
-function diskOf(said: Said): string | undefined {
-  return said.role === 'acceptor' ? Buffer.from(said.status.introduction?.disk ?? []).toString('hex') : undefined;
+function diskOf(response: MemberResponse): string | undefined {
+  return response.role === 'acceptor'
+    ? Buffer.from(response.status.introduction?.disk ?? []).toString('hex')
+    : undefined;
 }
 
-function namedBy({ status }: Said): Configuration | undefined {
+function namedBy({ status }: MemberResponse): Configuration | undefined {
   const wire = status.process?.configuration;
   return unlessMalformed(() => wire && readConfiguration(wire));
 }
@@ -90,7 +96,7 @@ export function unlessMalformed<T>(read: () => T): T | undefined {
  * A source of reports about the configuration. Not all are trusted, because any process on the machine can listen on a
  * free port of a local cluster.
  */
-export interface Teller {
+export interface Source {
   readonly address: string;
   /** True if the user did not give this address, and it was found by probing ports. */
   readonly isGuessed: boolean;
@@ -102,11 +108,11 @@ export interface Teller {
  * Returns the trusted responses: those from addresses that the user gave, and from addresses that a trusted response
  * names. If all addresses were guessed, all responses are trusted.
  */
-export function believed<T>(answers: readonly T[], tellerOf: (answer: T) => Teller): T[] {
-  const tellers = answers.map(tellerOf);
-  const known = new Set(tellers.filter(({ isGuessed }) => !isGuessed));
+export function selectTrusted<T>(answers: readonly T[], sourceOf: (answer: T) => Source): T[] {
+  const sources = answers.map(sourceOf);
+  const known = new Set(sources.filter(({ isGuessed }) => !isGuessed));
   if (known.size === 0) return [...answers];
   // Iterating over a Set also visits entries added during the loop, so this computes the transitive closure.
-  for (const { names } of known) for (const each of tellers) if (names.includes(each.address)) known.add(each);
-  return answers.filter((_, at) => known.has(tellers[at] as Teller));
+  for (const { names } of known) for (const each of sources) if (names.includes(each.address)) known.add(each);
+  return answers.filter((_, at) => known.has(sources[at] as Source));
 }

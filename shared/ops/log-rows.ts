@@ -5,7 +5,7 @@ import { unlessMalformed } from './later.ts';
 import type { Ballot } from '../wire/gen/synod/v1/common.ts';
 import { LogState } from '../wire/gen/synod/v1/common.ts';
 import { Leading } from '../wire/gen/synod/v1/proposer.ts';
-import type { Member, Said } from './member.ts';
+import type { Member, MemberResponse } from './member.ts';
 
 export interface LogRow {
   readonly log: string;
@@ -31,7 +31,7 @@ export interface LogRow {
   readonly notes: readonly string[];
 }
 
-type LogOf<R extends Said['role']> = Extract<Said, { role: R }>['logs'][number];
+type LogOf<R extends MemberResponse['role']> = Extract<MemberResponse, { role: R }>['logs'][number];
 
 interface Seen {
   readonly acceptors: { readonly id: number; readonly log: LogOf<'acceptor'> }[];
@@ -43,16 +43,18 @@ interface Seen {
 export function logRows(members: readonly Member[]): LogRow[] {
   const seen = new Map<string, Seen>();
   const at = (log: string): Seen => seen.getOrInsert(log, { acceptors: [], proposers: [], learners: [] });
-  for (const { id, said } of members) {
-    if (typeof said === 'string') continue;
-    if (said.role === 'acceptor') for (const log of said.logs) at(log.log).acceptors.push({ id, log });
-    else if (said.role === 'proposer') for (const log of said.logs) at(log.log).proposers.push({ id, log });
-    else for (const log of said.logs) at(log.log).learners.push({ id, log });
+  for (const { id, response } of members) {
+    if (typeof response === 'string') continue;
+    if (response.role === 'acceptor') for (const log of response.logs) at(log.log).acceptors.push({ id, log });
+    else if (response.role === 'proposer') for (const log of response.logs) at(log.log).proposers.push({ id, log });
+    else for (const log of response.logs) at(log.log).learners.push({ id, log });
   }
-  const answering = members.flatMap(({ id, said }) => (typeof said !== 'string' && said.role === 'learner' ? id : []));
+  const answering = members.flatMap(({ id, response }) =>
+    typeof response !== 'string' && response.role === 'learner' ? id : [],
+  );
   const rows = [...seen].sort(([a], [b]) => (a < b ? -1 : 1)).map(([log, by]) => rowOf(log, by, answering));
   const hasAcceptor = members.some(
-    ({ said }) => typeof said !== 'string' && said.role === 'acceptor' && said.status.speaks,
+    ({ response }) => typeof response !== 'string' && response.role === 'acceptor' && response.status.speaks,
   );
   if (hasAcceptor) return rows;
   return rows.map((row) => ({

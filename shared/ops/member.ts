@@ -15,19 +15,19 @@ export interface Who {
   readonly id: number;
 }
 
-export type Said =
+export type MemberResponse =
   | { readonly role: 'acceptor'; readonly status: AcceptorServiceStatusResponse; readonly logs: readonly AcceptorLog[] }
   | { readonly role: 'proposer'; readonly status: ProposerServiceStatusResponse; readonly logs: readonly ProposerLog[] }
   | { readonly role: 'learner'; readonly status: LearnerServiceStatusResponse; readonly logs: readonly LearnerLog[] };
 
-export type SaidBy<R extends RoleName> = Extract<Said, { role: R }>;
+export type ResponseOf<R extends RoleName> = Extract<MemberResponse, { role: R }>;
 
 export interface Member {
   readonly place: Place;
   /** The member's id. If it responded, this is the id that it reported. */
   readonly id: number;
   /** The member's status and logs, or the error message if it did not respond. */
-  readonly said: Said | string;
+  readonly response: MemberResponse | string;
   /**
    * Set if other members are configured with this one, but it has no address to poll. `missing`: none of them hears
    * from it either. `not asked`: one of them does, or none is in a position to tell.
@@ -68,68 +68,76 @@ export function ofRole(role: RoleName, members: readonly Member[]): Member[] {
 }
 
 /** The members of a role that have answered. */
-export function answering<R extends RoleName>(role: R, members: readonly Member[]): (Member & { said: SaidBy<R> })[] {
+export function answering<R extends RoleName>(
+  role: R,
+  members: readonly Member[],
+): (Member & { response: ResponseOf<R> })[] {
   return members.filter(
-    (member): member is Member & { said: SaidBy<R> } => typeof member.said !== 'string' && member.said.role === role,
+    (member): member is Member & { response: ResponseOf<R> } =>
+      typeof member.response !== 'string' && member.response.role === role,
   );
 }
 
 /** Whether the member failed to respond, as opposed to not having been polled. */
-export function isUnreachable({ said, absent }: Member): boolean {
-  return typeof said === 'string' && absent !== 'not asked';
+export function isUnreachable({ response, absent }: Member): boolean {
+  return typeof response === 'string' && absent !== 'not asked';
 }
 
-export function isReady(said: Said): boolean {
-  return (said.status.process?.notReady.length ?? 0) === 0 && (said.role !== 'acceptor' || said.status.speaks);
+export function isReady(response: MemberResponse): boolean {
+  return (
+    (response.status.process?.notReady.length ?? 0) === 0 && (response.role !== 'acceptor' || response.status.speaks)
+  );
 }
 
 /**
  * Whether a member fails one readiness check: responses from enough `acceptors` or `learners`, or a writable `disk`.
  */
-export function failsCheck({ status }: Said, check: 'acceptors' | 'learners' | 'disk'): boolean {
+export function failsCheck({ status }: MemberResponse, check: 'acceptors' | 'learners' | 'disk'): boolean {
   return status.process?.failedChecks.includes(check) ?? false;
 }
 
 /** Returns an identifier that distinguishes processes with the same role and id. */
-export function processOf(said: Said): string | undefined {
-  return (said.role === 'acceptor' ? said.status.introduction?.disk : said.status.header?.incarnation)?.join();
+export function processOf(response: MemberResponse): string | undefined {
+  return (
+    response.role === 'acceptor' ? response.status.introduction?.disk : response.status.header?.incarnation
+  )?.join();
 }
 
 /** Removes duplicates of a process that responds at several addresses, keeping the first. */
-export function onceEach(members: readonly Member[]): Member[] {
+export function deduplicateProcesses(members: readonly Member[]): Member[] {
   const seen = new Set<string>();
-  return members.filter(({ place, id, said }) => {
-    if (typeof said === 'string') return true;
-    const process = `${place.role} ${id} ${String(processOf(said))}`;
+  return members.filter(({ place, id, response }) => {
+    if (typeof response === 'string') return true;
+    const process = `${place.role} ${id} ${String(processOf(response))}`;
     return !seen.has(process) && seen.add(process);
   });
 }
 
-export function linksTo(role: RoleName, { status }: Said): Link[] {
+export function linksTo(role: RoleName, { status }: MemberResponse): Link[] {
   return status.links.filter((link) => link.role === ON_WIRE[role]);
 }
 
-export function linkOf(said: Said, role: RoleName, id: number): Link | undefined {
+export function linkOf(response: MemberResponse, role: RoleName, id: number): Link | undefined {
   // An acceptor may have two streams from one learner; the last one listed is the newer.
-  return linksTo(role, said).findLast((link) => link.id === id);
+  return linksTo(role, response).findLast((link) => link.id === id);
 }
 
 /**
  * Whether messages arrive on one of this member's links. Being connected is not enough, since a connection can stay
  * open while nothing gets through.
  */
-export function isHeard(hearer: Said, link: Link): boolean {
+export function isHeard(hearer: MemberResponse, link: Link): boolean {
   // Allow for the link's own interval, because a setting can make messages within a role less frequent.
   const limitMs = Math.max(UNHEARD_MS, 3 * (link.intervalMs ?? 0));
   return link.connected && ((link.heardMsAgo ?? 0) < limitMs || !isDue(hearer, link));
 }
 
 /** Returns the ids of the members of a role from which this member receives messages. */
-export function heardBy(said: Said, role: RoleName): number[] {
-  return linksTo(role, said).flatMap((link) => (isHeard(said, link) ? link.id : []));
+export function heardBy(response: MemberResponse, role: RoleName): number[] {
+  return linksTo(role, response).flatMap((link) => (isHeard(response, link) ? link.id : []));
 }
 
-function isDue(hearer: Said, { role }: Link): boolean {
+function isDue(hearer: MemberResponse, { role }: Link): boolean {
   // Acceptors answer the heartbeats of proposers and learners, and send none to one another.
   if (role === Role.ROLE_ACCEPTOR) return hearer.role !== 'acceptor';
   // A learner exchanges regular messages only about logs in which it has applied something.
@@ -137,6 +145,6 @@ function isDue(hearer: Said, { role }: Link): boolean {
 }
 
 /** The protocol number of a member's build: 0 for a release up to 0.3.0, and undefined if the member does not answer. */
-export function statedProtocol({ said }: Member): number | undefined {
-  return typeof said === 'string' ? undefined : (said.status.header?.protocol ?? 0);
+export function statedProtocol({ response }: Member): number | undefined {
+  return typeof response === 'string' ? undefined : (response.status.header?.protocol ?? 0);
 }

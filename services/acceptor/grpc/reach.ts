@@ -5,7 +5,7 @@ import { findObjections, type Witness } from '../reconfiguration/objections.ts';
 import { Member } from '../../../shared/host/member.ts';
 import type { MemberPorts } from '../../../shared/host/member.ts';
 import { isHeard, ON_WIRE } from '../../../shared/ops/member.ts';
-import type { Said } from '../../../shared/ops/member.ts';
+import type { MemberResponse } from '../../../shared/ops/member.ts';
 import { writeMember } from '../../../shared/wire/codec/configuration.ts';
 import { writeHeader } from '../../../shared/wire/codec/header.ts';
 import { LearnerServiceService } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
@@ -56,7 +56,7 @@ function witnessOf(role: Role, { id, connection }: Member, host: MemberPorts, ti
     return undefined;
   };
   const hears = async (): Promise<number[]> => {
-    const response: Said =
+    const response: MemberResponse =
       role === 'proposer'
         ? { role, status: await connection.unary(ProposerServiceService.status, { header }, { timeoutMs }), logs: [] }
         : { role, status: await connection.unary(LearnerServiceService.status, { header }, { timeoutMs }), logs: [] };

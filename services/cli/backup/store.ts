@@ -12,7 +12,7 @@ import type { Recorded } from '../../../shared/kv/snapshot.ts';
 import { DEFAULT_STORE, isPrivate } from '../../../shared/machine/stores.ts';
 import type { StoreEntry, StoresResult } from '../../../shared/machine/stores.ts';
 import { DEFAULT_GROUP } from '../../../shared/membership/groups.ts';
-import { askLearners, listedBy, placesOf } from '../../../shared/ops/store/served.ts';
+import { askLearners, listStores, placesOf } from '../../../shared/ops/store/served.ts';
 import { executeAsSeen } from '../commands/machine.ts';
 import { readCopyOptions, report } from '../commands/snapshot.ts';
 import { contextOf, withClient } from '../context.ts';
@@ -37,7 +37,7 @@ export async function restoreAsStore(
 ): Promise<number> {
   const context = await contextOf(options, io);
   // Contact the cluster before the replay, which may take minutes, so that a wrong address is reported immediately.
-  await withClient(context, ['learner'], (client) => listedBy(client));
+  await withClient(context, ['learner'], (client) => listStores(client));
   return withStoreAt(catalog, question, async (found, log, entry, group) => {
     const reached = question.point === 'newest' ? undefined : (await reachedRevisions(catalog, io.signal)).get(log);
     const endpoint = (await findOrCreateStore(options.name, entry, group, context)).join(',');
@@ -101,7 +101,7 @@ async function findOrCreateStore(
   };
   const { store, cluster } = await withClient(context, ['learner'], async (client) => {
     for (;;) {
-      const listed = await listedBy(client);
+      const listed = await listStores(client);
       const known: StoreEntry | undefined = [DEFAULT_STORE, ...listed.stores].find((each) => each.name === name);
       if (known !== undefined) return { store: known, cluster: listed.cluster };
       await create(client, listed.cluster);

@@ -10,7 +10,7 @@ import { showName } from '../../../shared/ops/text.ts';
 import { UsageError } from '../../../shared/ops/usage.ts';
 import { OK } from '../context.ts';
 import type { Context } from '../context.ts';
-import { TerminalTeller } from '../demo/teller.ts';
+import { TerminalNarrator } from '../demo/teller.ts';
 import { EXIT, PartialError } from '../exit.ts';
 import { renderSvg } from '../trace/svg.ts';
 import { requireSvgFile, writeSvgFile } from '../trace/svg-file.ts';
@@ -58,7 +58,7 @@ export async function demo(
       demo: name,
       kill,
       signal: io.signal,
-      teller: ({ lanes }) => new TerminalTeller(io, { demo: name, json, fast, lanes, wait }),
+      narrator: ({ lanes }) => new TerminalNarrator(io, { demo: name, json, fast, lanes, wait }),
       onAgain: (why) => io.err(`${why}; once more, with another log`),
       onClosed: (stage) => {
         // With `kill`, the cluster was started for this demonstration and is about to be stopped, so remaining faults

@@ -242,11 +242,11 @@ function learnerText(
 
 async function askAcceptors(log: string, context: Context): Promise<AtAcceptor[]> {
   const members = await gather(context, { log, all: true, logsMax: 1 });
-  return members.flatMap(({ place, id, said }): AtAcceptor[] => {
+  return members.flatMap(({ place, id, response }): AtAcceptor[] => {
     if (place.role !== 'acceptor') return [];
     const nothing = { acceptor: id, highest: null, promised: null, watermark: null, floor: null };
-    if (typeof said === 'string') return [{ ...nothing, trouble: said }];
-    const known = said.role === 'acceptor' ? said.logs[0] : undefined;
+    if (typeof response === 'string') return [{ ...nothing, trouble: response }];
+    const known = response.role === 'acceptor' ? response.logs[0] : undefined;
     if (known === undefined) return [{ ...nothing, trouble: null }];
     const { highest, promised, watermark, floor } = known;
     return [

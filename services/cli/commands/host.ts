@@ -220,7 +220,8 @@ const listCommand = command({
     const { members } = diagnose({ members: await gather(cluster.context, { all: false, logsMax: 0 }) });
     const isMemberReady = ({ role, id }: Member): boolean =>
       members.some(
-        ({ place, id: own, said }) => place.role === role && own === id && typeof said !== 'string' && isReady(said),
+        ({ place, id: own, response }) =>
+          place.role === role && own === id && typeof response !== 'string' && isReady(response),
       );
     const joining = (cluster.directory?.members ?? []).filter((member) => !hosts.isInCluster(member));
     const rows = Array.from(groupByHost([...layout.members, ...joining]), ([host, own]) => {

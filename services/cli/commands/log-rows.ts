@@ -12,8 +12,8 @@ export function printLogs(sheet: Sheet, rows: readonly LogRow[]): void {
 /** A line about logs that learners have stopped and that are not among `rows`; undefined if there are none. */
 export function stoppedUnseen(rows: readonly LogRow[], members: readonly Member[]): string | undefined {
   const shown = new Set(rows.map(({ log }) => log));
-  const stopped = members.flatMap(({ said }) =>
-    typeof said !== 'string' && said.role === 'learner' ? said.status.stopped : [],
+  const stopped = members.flatMap(({ response }) =>
+    typeof response !== 'string' && response.role === 'learner' ? response.status.stopped : [],
   );
   const [first, ...others] = new Set(stopped.flatMap(({ log }) => (shown.has(log) ? [] : log)));
   if (first === undefined) return undefined;

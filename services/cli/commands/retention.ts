@@ -9,7 +9,7 @@ import { CHECKPOINT_SPACING } from '../../../shared/replica/digest.ts';
 import { OK, withClient } from '../context.ts';
 import type { Context } from '../context.ts';
 import { names } from '../../../shared/ops/configuration/words.ts';
-import { askPlace } from '../../../shared/ops/gather.ts';
+import { pollMember } from '../../../shared/ops/gather.ts';
 import { untilInterrupted } from '../../../shared/ops/reach.ts';
 import { UsageError } from '../../../shared/ops/usage.ts';
 import { countText, showName, readName } from '../../../shared/ops/text.ts';
@@ -180,10 +180,10 @@ async function warnOfStops(log: string, { below, slots, bytes, ended }: Retentio
 async function askAboutLog(log: string, context: Context): Promise<(LearnerLog & { readonly id: number })[]> {
   const brief = { ...context, timeoutMs: Math.min(context.timeoutMs, BRIEF_MS) };
   const members = await Promise.all(
-    context.endpoints.of('learner').map((place) => askPlace(place, { log, all: true, logsMax: 1 }, brief)),
+    context.endpoints.of('learner').map((place) => pollMember(place, { log, all: true, logsMax: 1 }, brief)),
   );
-  return members.flatMap(({ id, said }) =>
-    typeof said !== 'string' && said.role === 'learner' ? said.logs.map((each) => ({ ...each, id })) : [],
+  return members.flatMap(({ id, response }) =>
+    typeof response !== 'string' && response.role === 'learner' ? response.logs.map((each) => ({ ...each, id })) : [],
   );
 }
 

@@ -17,8 +17,8 @@ import type { Row, State } from '../sheet.ts';
 import { ageText, bytesText, countText, showLine, readName } from '../../../shared/ops/text.ts';
 import { guessedAmong } from '../../../shared/ops/endpoints.ts';
 import { gather } from '../../../shared/ops/gather.ts';
-import type { Member, Said } from '../../../shared/ops/gather.ts';
-import { laterOf, numberOf, waitingStandbys } from '../../../shared/ops/later.ts';
+import type { Member, MemberResponse } from '../../../shared/ops/gather.ts';
+import { findLatestConfiguration, configurationNumberOf, waitingStandbys } from '../../../shared/ops/later.ts';
 import { logRows } from '../../../shared/ops/log-rows.ts';
 import { STORE_COLUMNS, storeCells, storeRowsOf, troubledFirst } from '../../../shared/ops/store/rows.ts';
 import type { StoreRow } from '../../../shared/ops/store/rows.ts';
@@ -74,7 +74,7 @@ export const statusCommand = clusterCommand({
   async run(_args, options, context) {
     const logsMax = options.limit;
     const members = await gather(context, wantedOf(options, logsMax));
-    const later = laterOf(members);
+    const later = findLatestConfiguration(members);
     const diagnosis = diagnose({ members, notFound: context.endpoints.notFound, logsMax });
     const { canDecide, survives, backup = null } = diagnosis;
     const { summary } = summaryOf(diagnosis);
@@ -91,7 +91,7 @@ export const statusCommand = clusterCommand({
     );
     const logs = logRows(members).slice(0, logsMax);
     const stores = storeRowsOf(members);
-    const nobody = members.every(({ said }) => typeof said === 'string');
+    const nobody = members.every(({ response }) => typeof response === 'string');
     const findings = diagnosis.findings.map(({ reason, severity, member }) => ({
       code: reason.code,
       severity,
@@ -163,7 +163,7 @@ export const logsCommand = clusterCommand({
   async run(_args, options, context) {
     const logsMax = options.limit;
     const members = await gather(context, wantedOf(options, logsMax));
-    if (members.every(({ said }) => typeof said === 'string')) return nobodyAnswers(context, members);
+    if (members.every(({ response }) => typeof response === 'string')) return nobodyAnswers(context, members);
     const rows = logRows(members).slice(0, logsMax);
     const isCut = rows.length === logsMax;
     const unseen = stoppedUnseen(rows, members);
@@ -187,9 +187,9 @@ export const logsCommand = clusterCommand({
     });
     if (unseen !== undefined && context.json) context.io.err(unseen);
     if (isCut) context.io.err(`… the first ${logsMax}; more with --limit N`);
-    for (const { place, id, said, standby } of members)
-      if (typeof said === 'string' && standby === undefined)
-        context.io.err(showLine(`without ${place.role} ${id}: ${said}`));
+    for (const { place, id, response, standby } of members)
+      if (typeof response === 'string' && standby === undefined)
+        context.io.err(showLine(`without ${place.role} ${id}: ${response}`));
     // A script must not take an outage for an empty cluster.
     return rows.length === 0 && isUnhealthy ? EXIT.refused : OK;
   },
@@ -207,7 +207,7 @@ function noLogs(wanted: string | undefined, members: readonly Member[], canDecid
   return noLogsText(hasAnswered('acceptor', members) && canDecide === true, wanted);
 }
 
-function hasAnswered(role: Said['role'], members: readonly Member[]): boolean {
+function hasAnswered(role: MemberResponse['role'], members: readonly Member[]): boolean {
   return answering(role, members).length > 0;
 }
 
@@ -215,7 +215,7 @@ function hasAnswered(role: Said['role'], members: readonly Member[]): boolean {
 export function nobodyAnswers(context: Context, members: readonly Member[]): number {
   requireSomebody(context);
   const denying = members.find(({ deniesCaller }) => deniesCaller === true);
-  const [why] = [denying, ...members].flatMap((each) => (typeof each?.said === 'string' ? [each.said] : []));
+  const [why] = [denying, ...members].flatMap((each) => (typeof each?.response === 'string' ? [each.response] : []));
   if (denying !== undefined || members.every(({ isOther }) => isOther === true)) {
     context.io.err(showLine(`synodctl: ${why ?? ''}`));
     return EXIT.refused;
@@ -239,7 +239,7 @@ function wantedOf(
 }
 
 function memberRow(member: Member, diagnosis: Diagnosis, all: boolean): MemberRow {
-  const { place, id, said, absent } = member;
+  const { place, id, response, absent } = member;
   const { role, address } = place;
   const listed = diagnosis.list && findMember(diagnosis.list, { role, id });
   const zone = listed === undefined || listed.zone === '' ? null : listed.zone;
@@ -254,29 +254,30 @@ function memberRow(member: Member, diagnosis: Diagnosis, all: boolean): MemberRo
     bytes: null,
     bytesMax: null,
   };
-  if (typeof said === 'string') return { role, id, address, zone, state: absent ?? 'down', ...nothing, notes: [said] };
-  const process: Process | undefined = said.status.process;
+  if (typeof response === 'string')
+    return { role, id, address, zone, state: absent ?? 'down', ...nothing, notes: [response] };
+  const process: Process | undefined = response.status.process;
   return {
     role,
     id,
     address,
     zone,
-    state: isReady(said) ? 'ready' : 'not ready',
+    state: isReady(response) ? 'ready' : 'not ready',
     uptimeMs: process?.uptimeMs ?? null,
     version: process?.version ?? null,
     protocol: statedProtocol(member) ?? null,
     quorum: process?.quorum === undefined || process.quorum === '' ? null : process.quorum,
-    logs: said.status.logs,
-    leads: said.role === 'proposer' ? said.status.led : null,
-    queues: queuesOf(said),
+    logs: response.status.logs,
+    leads: response.role === 'proposer' ? response.status.led : null,
+    queues: queuesOf(response),
     bytes:
-      said.role === 'acceptor'
-        ? (said.status.journal?.bytes ?? null)
-        : said.role === 'learner'
-          ? said.status.storeBytes
+      response.role === 'acceptor'
+        ? (response.status.journal?.bytes ?? null)
+        : response.role === 'learner'
+          ? response.status.storeBytes
           : null,
-    bytesMax: said.role === 'acceptor' ? (said.status.journal?.bytesMax ?? null) : null,
-    notes: [...problemNotes(member, said, diagnosis), ...faultNotes(process), factNote(said, all)].filter(
+    bytesMax: response.role === 'acceptor' ? (response.status.journal?.bytesMax ?? null) : null,
+    notes: [...problemNotes(member, response, diagnosis), ...faultNotes(process), factNote(response, all)].filter(
       (note) => note !== '',
     ),
   };
@@ -289,30 +290,30 @@ function inConfiguration(
   later: ConfigurationRow | null,
   isAdvised: boolean,
 ): MemberRow {
-  const { said, standby } = member;
+  const { response, standby } = member;
   const number = String(later?.number ?? 1);
   const needed =
     later === null || later.done === true
       ? undefined
       : 'if it was a member, its disk is needed until the change is done';
-  if (typeof said === 'string')
+  if (typeof response === 'string')
     return standby === undefined
       ? row
       : { ...row, state: 'no member', notes: [needed ?? `not in configuration ${number}`] };
-  if (standby !== undefined && said.role === 'acceptor') {
+  if (standby !== undefined && response.role === 'acceptor') {
     const why = isAdvised
       ? standbyNote(member)
-      : said.status.silentBecause || `it has not heard of configuration ${number} yet`;
+      : response.status.silentBecause || `it has not heard of configuration ${number} yet`;
     const keep = standby === 'lost' || needed === undefined ? [] : [needed];
     return {
       ...row,
       state: 'spare',
       quorum: null,
       logs: null,
-      notes: [why, ...keep, ...faultNotes(said.status.process)],
+      notes: [why, ...keep, ...faultNotes(response.status.process)],
     };
   }
-  if (numberOf(said) >= (later?.number ?? 1)) return row;
+  if (configurationNumberOf(response) >= (later?.number ?? 1)) return row;
   // An acceptor may have heard of it, and be waiting for space to store it.
   return { ...row, quorum: null, notes: [`it has not moved to configuration ${number} yet`, ...row.notes] };
 }
@@ -332,8 +333,8 @@ async function configurationRow(
   members: readonly Member[],
   context: Context,
 ): Promise<ConfigurationRow> {
-  const addresses = members.flatMap(({ place, said }) =>
-    typeof said !== 'string' && said.role === 'acceptor' ? place.address : [],
+  const addresses = members.flatMap(({ place, response }) =>
+    typeof response !== 'string' && response.role === 'acceptor' ? place.address : [],
   );
   const guessed = guessedAmong(context.endpoints.places);
   const view = await new Acceptors({ addresses, guessed, tls: context.tls, timeoutMs: context.timeoutMs })
@@ -430,31 +431,31 @@ function faultNotes(process: Process | undefined): string[] {
   return process.faults.length === 0 ? [FAULTS_ON] : process.faults.map((fault) => `fault ${fault}`);
 }
 
-function queuesOf(said: Said): { name: string; length: number; limit: number }[] {
-  return said.status.queues.map(({ name, length, limit }: Queue) => ({ name, length, limit }));
+function queuesOf(response: MemberResponse): { name: string; length: number; limit: number }[] {
+  return response.status.queues.map(({ name, length, limit }: Queue) => ({ name, length, limit }));
 }
 
 /** Findings are about one process of each id. Of a second one, there is only its own word. */
-function problemNotes(member: Member, said: Said, { findings, members }: Diagnosis): string[] {
-  if (!members.includes(member)) return [whyNotReady(said)];
+function problemNotes(member: Member, response: MemberResponse, { findings, members }: Diagnosis): string[] {
+  if (!members.includes(member)) return [whyNotReady(response)];
   return findings
     .filter((finding) => isSame(finding.member, whoOf(member)))
     .map((finding) => (finding.reason.code === 'not-ready' ? finding.reason.why : lineOf(finding)));
 }
 
 /** `all`: also of Synod's own logs. */
-function factNote(said: Said, all: boolean): string {
-  switch (said.role) {
+function factNote(response: MemberResponse, all: boolean): string {
+  switch (response.role) {
     case 'acceptor': {
-      const { keptBecause = '', hasRoom = true } = said.status.journal ?? {};
+      const { keptBecause = '', hasRoom = true } = response.status.journal ?? {};
       const isHidden = !all && hasRoom && keptBecause.startsWith(`log "${RESERVED_LOG_PREFIX}`);
       return keptBecause === '' || isHidden ? '' : `kept: ${keptBecause}`;
     }
     case 'proposer':
-      return `leads ${said.status.led}, ${said.status.inFlight} in flight`;
+      return `leads ${response.status.led}, ${response.status.inFlight} in flight`;
     case 'learner': {
-      const { subscribers, members } = said.status;
-      const group = groupOf(said.status);
+      const { subscribers, members } = response.status;
+      const group = groupOf(response.status);
       const hasGroups = group !== DEFAULT_GROUP || (members?.placements.length ?? 0) > 0;
       return [
         ...(hasGroups ? [`group ${group}`] : []),

@@ -12,7 +12,7 @@ import { follows, groupsOf } from '../../../shared/membership/groups.ts';
 import { learnersIn } from '../../../shared/membership/member-list.ts';
 import type { ClusterMembers } from '../../../shared/membership/member-list.ts';
 import { readMembers } from '../../../shared/wire/codec/members.ts';
-import { askLearners, listedBy } from '../../../shared/ops/store/served.ts';
+import { askLearners, listStores } from '../../../shared/ops/store/served.ts';
 import type { Learner } from '../../../shared/ops/store/served.ts';
 import { storeRows } from '../../../shared/ops/store/rows.ts';
 import { bytesText, showLine } from '../../../shared/ops/text.ts';
@@ -33,7 +33,7 @@ export const moveStoreCommand = clusterCommand({
     .option('--finish', 'complete the move: the old group stops serving the store, and deletes its data')
     .option('--force', 'move even to a group in which the store survives fewer failures'),
   async run([name, to], { finish = false, force = false }, context) {
-    const { stores, cluster } = await withClient(context, ['learner'], (client) => listedBy(client));
+    const { stores, cluster } = await withClient(context, ['learner'], (client) => listStores(client));
     const store = [DEFAULT_STORE, ...stores].find((each) => each.name === name);
     if (store === undefined) throw new SynodError('NOT_FOUND', `there is no store ${JSON.stringify(name)}`);
     const seen = await requireGroup(to, context);

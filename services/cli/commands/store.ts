@@ -6,7 +6,7 @@ import type { StoreEntry, StoreLimits, StoresCommand, StoresResult } from '../..
 import { durationText, sizeText } from '../../../shared/process/config/units.ts';
 import { storeLog } from '../../../shared/kv/log.ts';
 import { OK, withClient } from '../context.ts';
-import { askLearners, listedBy, placesOf } from '../../../shared/ops/store/served.ts';
+import { askLearners, listStores, placesOf } from '../../../shared/ops/store/served.ts';
 import type { Learner } from '../../../shared/ops/store/served.ts';
 import type { Context } from '../context.ts';
 import { DEFAULT_GROUP } from '../../../shared/membership/groups.ts';
@@ -95,7 +95,7 @@ const set = clusterCommand({
 
     // The state machine replaces all limits, so the command repeats those that are to stay.
     const prepare = async (client: SynodClient): Promise<StoresCommand> => {
-      const { stores } = await listedBy(client);
+      const { stores } = await listStores(client);
       const store = stores.find((each) => each.name === name);
       // An open store cannot get its own CA later: clients that are already connected would stay connected, and a
       // tenant would get the learners' metrics.
@@ -114,7 +114,7 @@ const remove = clusterCommand({
   takes: syntax().argument('<name>').option('--yes', 'do not ask for confirmation at a terminal'),
   run([name], { yes }, context) {
     const prepare = async (client: SynodClient): Promise<StoresCommand> => {
-      const { stores, cluster } = await listedBy(client);
+      const { stores, cluster } = await listStores(client);
       const store = stores.find((each) => each.name === name);
       // If there is no such store, send the command anyway: the state machine refuses it with the reason.
       if (store !== undefined) await confirmDeletion(context.io, yes, () => describeLoss(store, cluster, context));
@@ -158,7 +158,7 @@ const list = clusterCommand({
   examples: ['synodctl store list'],
   takes: syntax(),
   async run(_args, _flags, context) {
-    const { stores, cluster } = await withClient(context, ['learner'], (client) => listedBy(client));
+    const { stores, cluster } = await withClient(context, ['learner'], (client) => listStores(client));
     const learners = await askLearners(context, cluster, context.io.signal);
     context.io.signal.throwIfAborted();
     const all = [DEFAULT_STORE, ...stores];

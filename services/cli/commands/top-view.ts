@@ -1,7 +1,7 @@
 /** What `synodctl top` shows: what every member says now, and what happened since it was asked before. */
 import type { Activity } from '../../../shared/wire/gen/synod/v1/common.ts';
 import type { Endpoints } from '../../../shared/ops/endpoints.ts';
-import type { Member, Said } from '../../../shared/ops/gather.ts';
+import type { Member, MemberResponse } from '../../../shared/ops/gather.ts';
 import { logRows } from '../../../shared/ops/log-rows.ts';
 import type { LogRow } from '../../../shared/ops/log-rows.ts';
 import { storeRowsOf } from '../../../shared/ops/store/rows.ts';
@@ -59,9 +59,12 @@ export const ENDS = ['chosen', 'known', 'refused', 'timeout'] as const;
 
 export function viewOf(before: Sample | undefined, now: Sample): View {
   const overMs = before === undefined ? null : now.at - before.at;
-  const rows = (role: Said['role']): Row[] =>
+  const rows = (role: MemberResponse['role']): Row[] =>
     now.members
-      .filter(({ place, said, standby }) => place.role === role && (standby === undefined || typeof said !== 'string'))
+      .filter(
+        ({ place, response, standby }) =>
+          place.role === role && (standby === undefined || typeof response !== 'string'),
+      )
       .map((member) => {
         const earlier = before?.members.find((each) => each.place.address === member.place.address);
         return rowOf(member, earlier);
@@ -88,15 +91,15 @@ export function viewOf(before: Sample | undefined, now: Sample): View {
   };
 }
 
-function rowOf({ id, said, standby, absent }: Member, before: Member | undefined): Row {
-  if (typeof said === 'string')
-    return { id, state: absent === 'not asked' ? absent : 'down', why: said, perSecond: {}, ms: {}, now: {} };
-  const past = before === undefined || typeof before.said === 'string' ? undefined : before.said;
-  const { tallies, times } = said.status.activity ?? { tallies: [], times: [] };
+function rowOf({ id, response, standby, absent }: Member, before: Member | undefined): Row {
+  if (typeof response === 'string')
+    return { id, state: absent === 'not asked' ? absent : 'down', why: response, perSecond: {}, ms: {}, now: {} };
+  const past = before === undefined || typeof before.response === 'string' ? undefined : before.response;
+  const { tallies, times } = response.status.activity ?? { tallies: [], times: [] };
   // A member that started since then counts from zero again.
-  const then = past === undefined || uptimeOf(past) > uptimeOf(said) ? undefined : past.status.activity;
+  const then = past === undefined || uptimeOf(past) > uptimeOf(response) ? undefined : past.status.activity;
   // By the member's own clock, because it may have answered late in only one of the two looks.
-  const overMs = past === undefined ? 0 : uptimeOf(said) - uptimeOf(past);
+  const overMs = past === undefined ? 0 : uptimeOf(response) - uptimeOf(past);
   const rates = Object.fromEntries(
     tallies.map(({ name, count }) => [
       name,
@@ -105,9 +108,9 @@ function rowOf({ id, said, standby, absent }: Member, before: Member | undefined
   );
   return {
     id,
-    why: whyNotReady(said),
-    state: standby !== undefined ? 'spare' : isReady(said) ? 'ready' : 'not ready',
-    perSecond: said.role === 'proposer' ? { ...rates, ...endsOf(rates) } : rates,
+    why: whyNotReady(response),
+    state: standby !== undefined ? 'spare' : isReady(response) ? 'ready' : 'not ready',
+    perSecond: response.role === 'proposer' ? { ...rates, ...endsOf(rates) } : rates,
     ms: Object.fromEntries(
       times.map(({ name, boundsUs, counts }) => {
         const earlier = then?.times.find((each) => each.name === name)?.counts ?? [];
@@ -115,7 +118,7 @@ function rowOf({ id, said, standby, absent }: Member, before: Member | undefined
         return [name, then === undefined ? { p50: null, p99: null } : quantilesOf(boundsUs, since)];
       }),
     ),
-    now: nowOf(said),
+    now: nowOf(response),
   };
 }
 
@@ -129,26 +132,26 @@ function endsOf(rates: Readonly<Record<string, number | null>>): Record<string, 
   );
 }
 
-function nowOf(said: Said): Record<string, number> {
-  switch (said.role) {
+function nowOf(response: MemberResponse): Record<string, number> {
+  switch (response.role) {
     case 'proposer': {
-      const { led, inFlight, queued } = said.status;
+      const { led, inFlight, queued } = response.status;
       return { leads: led, inFlight, queued };
     }
     case 'acceptor': {
-      const { journal, queues } = said.status;
+      const { journal, queues } = response.status;
       const waiting = queues.find(({ name }) => name === 'journal.queue.bytes')?.length ?? 0;
       return { bytes: journal?.bytes ?? 0, bytesMax: journal?.bytesMax ?? 0, queuedBytes: waiting };
     }
     case 'learner': {
-      const behind = said.logs.reduce((sum, log) => sum + Math.max(0, log.seen - log.applied), 0);
-      return { behind, bytes: said.status.storeBytes, subscribers: said.status.subscribers };
+      const behind = response.logs.reduce((sum, log) => sum + Math.max(0, log.seen - log.applied), 0);
+      return { behind, bytes: response.status.storeBytes, subscribers: response.status.subscribers };
     }
   }
 }
 
-function uptimeOf(said: Said): number {
-  return said.status.process?.uptimeMs ?? 0;
+function uptimeOf(response: MemberResponse): number {
+  return response.status.process?.uptimeMs ?? 0;
 }
 
 function tallyOf(activity: Activity, name: string): number {

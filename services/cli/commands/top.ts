@@ -5,7 +5,7 @@ import { OK, contextOf } from '../context.ts';
 import type { Context } from '../context.ts';
 import type { Io, Screen } from '../io.ts';
 import { gather } from '../../../shared/ops/gather.ts';
-import { onceEach } from '../../../shared/ops/member.ts';
+import { deduplicateProcesses } from '../../../shared/ops/member.ts';
 import { DEFAULT_TIMING } from '../../../shared/base/timing.ts';
 import { nobodyAnswers } from './status.ts';
 import { screenOf } from './top-screen.ts';
@@ -56,7 +56,9 @@ export const topCommand = clusterCommand({
         ...screenOf(view, Date.now(), sizeOf(io, false)),
       ]);
       if (options.once === true)
-        return now.members.every(({ said }) => typeof said === 'string') ? nobodyAnswers(context, now.members) : OK;
+        return now.members.every(({ response }) => typeof response === 'string')
+          ? nobodyAnswers(context, now.members)
+          : OK;
     }
   },
 });
@@ -98,7 +100,7 @@ async function sample(options: TopFlags, context: Context, intervalMs: number): 
   const members = await gather({ ...context, endpoints, timeoutMs }, { all: false, logsMax: LOGS_MAX });
   return {
     at,
-    members: onceEach(members),
+    members: deduplicateProcesses(members),
     notFound: endpoints.notFound,
   };
 }

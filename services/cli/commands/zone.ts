@@ -62,8 +62,8 @@ async function requireSilent(zone: string, lost: readonly Member[], { context }:
   const answers = await gather(context, { all: false, logsMax: 0 });
   const running = lost.filter(({ role, id }) =>
     answers.some(
-      ({ place, id: own, said, standby }) =>
-        place.role === role && own === id && typeof said !== 'string' && standby === undefined,
+      ({ place, id: own, response, standby }) =>
+        place.role === role && own === id && typeof response !== 'string' && standby === undefined,
     ),
   );
   if (running.length > 0)

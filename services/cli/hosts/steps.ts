@@ -9,10 +9,10 @@ import { DEFAULT_TIMING } from '../../../shared/base/timing.ts';
 import { idsOf } from '../../../shared/membership/configuration.ts';
 import { whyNotReady } from '../../../shared/ops/diagnosis/members.ts';
 import type { Member } from '../../../shared/ops/directory/record.ts';
-import { askPlace } from '../../../shared/ops/gather.ts';
-import { numberOf } from '../../../shared/ops/later.ts';
+import { pollMember } from '../../../shared/ops/gather.ts';
+import { configurationNumberOf } from '../../../shared/ops/later.ts';
 import { isReady } from '../../../shared/ops/member.ts';
-import type { Said } from '../../../shared/ops/member.ts';
+import type { MemberResponse } from '../../../shared/ops/member.ts';
 import { Needed } from '../../../shared/wire/gen/synod/v1/members.ts';
 import { changeAcceptors } from '../commands/change.ts';
 import type { Cluster } from './cluster.ts';
@@ -65,8 +65,8 @@ export class Steps {
     await this.#cluster.acceptors.changeMembers({
       add: members.map(({ zone = '', ...member }) => ({ ...member, zone, isPinned: true })),
     });
-    await this.#waitFor(members, (said) =>
-      hasCaughtUp(said) ? undefined : 'it is joining and catching up; synodctl status has the details',
+    await this.#waitFor(members, (response) =>
+      hasCaughtUp(response) ? undefined : 'it is joining and catching up; synodctl status has the details',
     );
     this.#report('joined', `${listNames(members)} joined, and caught up`);
   }
@@ -114,10 +114,12 @@ export class Steps {
     // can find the current ones only by asking such a learner.
     const seen = await acceptors.look();
     const learners = readLayout(seen).members.filter(({ role, address }) => role === 'learner' && address !== '');
-    const lacks = (said: Said): string | undefined =>
-      numberOf(said) >= seen.present.number ? undefined : `it has not heard of configuration ${seen.present.number}`;
+    const lacks = (response: MemberResponse): string | undefined =>
+      configurationNumberOf(response) >= seen.present.number
+        ? undefined
+        : `it has not heard of configuration ${seen.present.number}`;
     await this.#waitFor(learners, lacks, 'any');
-    await this.#waitFor(renew, (said) => (isReady(said) ? undefined : whyNotReady(said)));
+    await this.#waitFor(renew, (response) => (isReady(response) ? undefined : whyNotReady(response)));
   }
 
   /**
@@ -126,16 +128,21 @@ export class Steps {
    */
   async #waitFor(
     members: readonly Member[],
-    whyNot: (said: Said) => string | undefined,
+    whyNot: (response: MemberResponse) => string | undefined,
     which: 'all' | 'any' = 'all',
   ): Promise<void> {
     const ask = async ({ role, id, address }: Member): Promise<void> => {
-      const { said, id: own } = await askPlace(
+      const { response, id: own } = await pollMember(
         { role, id, address, listening: true },
         { all: false, logsMax: 0 },
         this.#cluster.context,
       );
-      const why = typeof said === 'string' ? said : own === id ? whyNot(said) : `${role} ${own} answers at ${address}`;
+      const why =
+        typeof response === 'string'
+          ? response
+          : own === id
+            ? whyNot(response)
+            : `${role} ${own} answers at ${address}`;
       if (why !== undefined) throw new Error(`${role} ${id}: ${why}`);
     };
     while (members.length > 0) {
@@ -159,8 +166,8 @@ export class Steps {
  * Whether a new member is ready, or fails only the readiness check `found`. That check can fail for minutes on a
  * replacement host, while other members still consider themselves connected to the destroyed one.
  */
-function hasCaughtUp(said: Said): boolean {
-  return isReady(said) || said.status.process?.failedChecks.join() === 'found';
+function hasCaughtUp(response: MemberResponse): boolean {
+  return isReady(response) || response.status.process?.failedChecks.join() === 'found';
 }
 
 export function listNames(members: readonly Member[]): string {

@@ -17,7 +17,7 @@ import type { Seen } from '../../../shared/ops/configuration/acceptors.ts';
 import { applyChange, groupOfLearner, listGroups } from '../../../shared/membership/member-list.ts';
 import type { ClusterMembers } from '../../../shared/membership/member-list.ts';
 import { acceptorsOf } from '../../../shared/ops/configuration/operator.ts';
-import { askLearners, listedBy } from '../../../shared/ops/store/served.ts';
+import { askLearners, listStores } from '../../../shared/ops/store/served.ts';
 import { readMembers } from '../../../shared/wire/codec/members.ts';
 import { withClient } from '../context.ts';
 import type { Context } from '../context.ts';
@@ -77,7 +77,7 @@ export async function unplaceDeleted(context: Context): Promise<void> {
     const learners = await askLearners(context, '', context.io.signal);
     const placed = new Set(learners.flatMap(({ members }) => members?.placements.map(({ log }) => log) ?? []));
     if (placed.size === 0) return;
-    const { stores } = await withClient(context, ['learner'], (client) => listedBy(client));
+    const { stores } = await withClient(context, ['learner'], (client) => listStores(client));
     const deleted = placed.difference(new Set([DEFAULT_STORE, ...stores].map(({ number }) => storeLog(number))));
     const change = { place: Array.from(deleted, (log) => ({ log, groups: [DEFAULT_GROUP] })) };
     if (deleted.size > 0) await acceptorsOf(context, context.io.signal).changeMembers(change);

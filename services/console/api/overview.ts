@@ -71,7 +71,7 @@ export interface Quorum {
 }
 
 /** The state of one direction of the link between two members. */
-export interface Hearing {
+export interface LinkState {
   readonly from: Who;
   readonly to: Who;
   /** Whether `to` receives messages from `from`. `unknown`: `to` has not reported it. */
@@ -148,7 +148,7 @@ export interface Overview {
   /** Sorted by role (proposers, acceptors, learners), then by id. */
   readonly members: readonly MemberState[];
   readonly quorum: Quorum;
-  readonly hearings: readonly Hearing[];
+  readonly hearings: readonly LinkState[];
   readonly logs: ListHead<LogLine>;
   readonly waits: ListHead<Wait>;
   /** Stores with a problem come first. Undefined for a recording. */

@@ -107,7 +107,7 @@ function factsReader(context: ConsoleContext): () => Promise<Facts> {
   const certificatesAt = certificateReader();
   return async () => {
     const [reach, { members }] = await Promise.all([context.reach(), context.poll()]);
-    const answering = members.flatMap(({ place, said }) => (typeof said === 'string' ? [] : [place]));
+    const answering = members.flatMap(({ place, response }) => (typeof response === 'string' ? [] : [place]));
     const addresses = answering.filter(({ role }) => role === 'acceptor').map(({ address }) => address);
     const [view, certificates] = await Promise.all([
       new Acceptors({

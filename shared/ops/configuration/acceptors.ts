@@ -30,7 +30,7 @@ import { isLastChange, isSettling, progressOf } from './progress.ts';
 import type { Progress, View } from './progress.ts';
 import type { Holding } from '../diagnosis/durability.ts';
 import { shellText } from '../text.ts';
-import { believed } from '../later.ts';
+import { selectTrusted } from '../later.ts';
 
 export type { RequestedChange } from '../../reconfiguration/plan.ts';
 
@@ -375,7 +375,7 @@ function membersIn({ answers, present }: Seen): Seen['answers'][number][] {
 
 function mergeAnswers(given: readonly Answer[], guessed: readonly string[] = []): Seen {
   const knowing = given.filter(({ history }) => history.length > 0);
-  const answers = believed(knowing, ({ address, history }) => ({
+  const answers = selectTrusted(knowing, ({ address, history }) => ({
     address,
     isGuessed: guessed.includes(address),
     names: history.slice(-1).flatMap(addressesIn),

@@ -21,7 +21,8 @@ export async function examinePlan(plan: Plan, reach: Reach): Promise<Plan> {
   const brief = { ...reach, timeoutMs: Math.min(reach.timeoutMs, 3 * DEFAULT_TIMING.tickMs) };
   const members = await gather(brief, { all: false, logsMax: 0 });
   const checked = await checkNewcomers(plan, members, reachAsker(reach));
-  const heard = (role: RoleName): number[][] => answering(role, members).map(({ said }) => heardBy(said, 'acceptor'));
+  const heard = (role: RoleName): number[][] =>
+    answering(role, members).map(({ response }) => heardBy(response, 'acceptor'));
   const isUnlearned = endsLearning(plan.present, plan.successor, heard('proposer'), heard('learner'));
   return { ...plan, cutOff: cutOffAmong(members), isUnlearned, holding: findHolding(members), ...checked };
 }
@@ -32,8 +33,10 @@ export async function examinePlan(plan: Plan, reach: Reach): Promise<Plan> {
  */
 export function cutOffAmong(members: readonly Member[]): number[] {
   const { voting } = new Voters(members);
-  return members.flatMap(({ id, said, standby }) =>
-    typeof said !== 'string' && said.role === 'acceptor' && standby === undefined && !voting.includes(id) ? id : [],
+  return members.flatMap(({ id, response, standby }) =>
+    typeof response !== 'string' && response.role === 'acceptor' && standby === undefined && !voting.includes(id)
+      ? id
+      : [],
   );
 }
 

@@ -34,12 +34,12 @@ export async function checkNewcomers(
   if (newcomers.length === 0) return {};
   const asked = members.filter(({ place, isOther }) => place.role !== 'acceptor' && isOther !== true);
   const clusters = new Set(
-    members.flatMap(({ said }) => (typeof said === 'string' ? [] : (said.status.header?.cluster ?? []))),
+    members.flatMap(({ response }) => (typeof response === 'string' ? [] : (response.status.header?.cluster ?? []))),
   );
   const results = await Promise.all(
     asked.map(async (member): Promise<Unreached[] | string> => {
       const by = `${member.place.role} ${member.id}`;
-      if (typeof member.said === 'string') return `${by} (it does not answer here)`;
+      if (typeof member.response === 'string') return `${by} (it does not answer here)`;
       if (clusters.size > 1) return `${by} (members of several clusters answer, so it is not sent the secret)`;
       if (!isVouchedFor(member, members)) return `${by} (no other member names its address)`;
       const one = async (each: ConfigurationMember) => ({ acceptor: each.acceptor, by, why: await ask(member, each) });
@@ -61,11 +61,11 @@ export async function checkNewcomers(
  * qualifies only if a member at a given address links to it, and so sends it the secret anyway.
  */
 function isVouchedFor({ place: { address, isGuessed } }: Member, members: readonly Member[]): boolean {
-  const names = ({ place, said }: Member): boolean =>
+  const names = ({ place, response }: Member): boolean =>
     place.isGuessed !== true &&
-    typeof said !== 'string' &&
-    said.role !== 'acceptor' &&
-    said.status.links.some((link) => link.address === address);
+    typeof response !== 'string' &&
+    response.role !== 'acceptor' &&
+    response.status.links.some((link) => link.address === address);
   return isGuessed !== true || members.some(names);
 }
 

@@ -81,17 +81,17 @@ export function valueText(value: Uint8Array | undefined): string {
 /**
  * Whether the trace has caught up with a member: the events cover all the progress that its status reports for the log.
  */
-export function hasTraceCaughtUp(events: Events, { id, said }: Pick<Member, 'id' | 'said'>): boolean {
-  if (typeof said === 'string') return true;
-  const by = memberShort({ role: said.role, id });
+export function hasTraceCaughtUp(events: Events, { id, response }: Pick<Member, 'id' | 'response'>): boolean {
+  if (typeof response === 'string') return true;
+  const by = memberShort({ role: response.role, id });
   const has = (kind: TraceKind, slot: number): boolean => slot < 0 || findEvents(events, kind, { by, slot }).length > 0;
-  switch (said.role) {
+  switch (response.role) {
     case 'acceptor':
-      return said.logs.every(({ highest = -1 }) => has('voted', highest));
+      return response.logs.every(({ highest = -1 }) => has('voted', highest));
     case 'learner':
-      return said.logs.every(({ applied }) => has('applied', applied - 1));
+      return response.logs.every(({ applied }) => has('applied', applied - 1));
     case 'proposer':
-      return said.logs.every(
+      return response.logs.every(
         ({ leading, watermark }) => leading !== Leading.LEADING_LEADS || has('chosen', watermark - 1),
       );
   }

@@ -140,8 +140,8 @@ export async function checkCluster(name: string, { takes, acceptors }: Demo, rea
   if (acceptors?.of.includes(ids.length) === false)
     refuse(`takes ${acceptors.of.join(' or ')} acceptors, and there are ${ids.length} in ${source}; ` + another);
   const usual = majority(ids).name;
-  for (const { said, standby } of await gather(reach, { all: false, logsMax: 1 })) {
-    const quorum = typeof said === 'string' || standby !== undefined ? '' : (said.status.process?.quorum ?? '');
+  for (const { response, standby } of await gather(reach, { all: false, logsMax: 1 })) {
+    const quorum = typeof response === 'string' || standby !== undefined ? '' : (response.status.process?.quorum ?? '');
     if (quorum !== '' && quorum !== usual) refuse(`is about majorities, and this cluster uses "${quorum}"; ${another}`);
   }
 }

@@ -173,9 +173,9 @@ export function wentToLeader(events: Events, by: string, leader: string): Verdic
 export function countedSince(before: readonly Member[], now: readonly Member[]): ReadonlyMap<string, number> {
   const sums = new Map<string, number>();
   const add = (members: readonly Member[], sign: 1 | -1): void => {
-    for (const { said } of members) {
-      if (typeof said === 'string' || said.role !== 'proposer') continue;
-      const { tallies = [], times = [] } = said.status.activity ?? {};
+    for (const { response } of members) {
+      if (typeof response === 'string' || response.role !== 'proposer') continue;
+      const { tallies = [], times = [] } = response.status.activity ?? {};
       const counts = times.map(({ name, counts: all }) => ({ name, count: all.reduce((sum, each) => sum + each, 0) }));
       for (const { name, count } of [...tallies, ...counts]) sums.set(name, (sums.get(name) ?? 0) + sign * count);
     }

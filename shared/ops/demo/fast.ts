@@ -70,7 +70,9 @@ export async function fast(stage: Stage): Promise<void> {
  */
 async function counters(stage: Stage): ReturnType<Stage['members']> {
   const members = await stage.members();
-  if (members.some(({ place, said }) => place.role === 'proposer' && place.listening && typeof said === 'string'))
+  if (
+    members.some(({ place, response }) => place.role === 'proposer' && place.listening && typeof response === 'string')
+  )
     throw new TooLateError('a proposer did not report its metrics in time');
   return members;
 }

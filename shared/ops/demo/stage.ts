@@ -22,7 +22,7 @@ import { hasTraceCaughtUp, findEvents } from './claims.ts';
 import type { Events, Verdict } from './claims.ts';
 import { Picture } from './picture.ts';
 import type { Band } from './picture.ts';
-import type { Teller } from './teller.ts';
+import type { Narrator } from './teller.ts';
 import type { Text } from '../language.ts';
 import { text } from '../language.ts';
 
@@ -34,7 +34,7 @@ export type Kill = (proposer: number) => Promise<void>;
 export interface StageOptions {
   readonly demo: string;
   /** Creates the demo's output. Called once per stage, after its lanes are known. */
-  readonly teller: (stage: Stage) => Teller;
+  readonly narrator: (stage: Stage) => Narrator;
   /** Interrupts the demonstration. */
   readonly signal: AbortSignal;
   /**
@@ -93,7 +93,7 @@ export class Stage {
   readonly #reach: Reach;
   readonly #options: StageOptions;
   readonly #places: readonly Place[];
-  readonly #teller: Teller;
+  readonly #narrator: Narrator;
   readonly #clients: SynodClient[] = [];
   /** The member of each injected fault that is not known to be healed, by fault id. */
   readonly #faults = new Map<string, Place>();
@@ -124,7 +124,7 @@ export class Stage {
     this.learners = lanes('learner');
     this.lanes = lanes(...options.drawn);
     this.picture = new Picture(this.lanes);
-    this.#teller = options.teller(this);
+    this.#narrator = options.narrator(this);
     // On an abort, close the clients, so that pending proposals fail instead of waiting for their long timeout.
     options.signal.addEventListener('abort', this.#closeClients);
   }
@@ -185,7 +185,7 @@ export class Stage {
   }
 
   title(text: Text): void {
-    this.#teller.title(text);
+    this.#narrator.title(text);
   }
 
   /**
@@ -197,10 +197,10 @@ export class Stage {
     this.#flush();
     // Events that arrive while waiting for the user belong to no scene.
     this.picture.scene(undefined);
-    await this.#teller.before?.(text);
+    await this.#narrator.before?.(text);
     this.#flush();
     this.picture.scene(band);
-    this.#teller.scene(text, band !== undefined);
+    this.#narrator.scene(text, band !== undefined);
   }
 
   /**
@@ -211,12 +211,12 @@ export class Stage {
     await this.settle();
     this.#flush();
     this.picture.scene(undefined);
-    this.#teller.scene(text, false);
+    this.#narrator.scene(text, false);
   }
 
   say(text: Text): void {
     this.#flush();
-    this.#teller.say(text);
+    this.#narrator.say(text);
   }
 
   /** Presents a claim with its check. Throws a DemoError if the check failed, or if events are missing. */
@@ -224,13 +224,13 @@ export class Stage {
     this.#flush();
     requireAllEvents(this.#merged?.dropped ?? 0, this.#lost);
     this.#claims++;
-    this.#teller.claim(text, check);
+    this.#narrator.claim(text, check);
     if (!check.holds) throw contradiction(text.en, check);
   }
 
   end(): void {
     this.#flush();
-    this.#teller.end(this.#claims, performance.now() - this.#began, this.log, this.#options.kill === undefined);
+    this.#narrator.end(this.#claims, performance.now() - this.#began, this.log, this.#options.kill === undefined);
   }
 
   /** Waits until `find` returns a result for the events, and returns it. Throws a DemoError on a timeout. */
@@ -362,7 +362,7 @@ export class Stage {
     this.#closeClients();
     this.#options.signal.removeEventListener('abort', this.#closeClients);
     this.#stop.abort();
-    await this.#teller.printed?.();
+    await this.#narrator.printed?.();
   }
 
   readonly #closeClients = (): void => {
@@ -402,7 +402,7 @@ export class Stage {
       this.events.push(event);
       const sending = merged.sendingOf(event);
       if (sending !== undefined) this.#sendings.set(event, sending);
-      this.#teller.event?.(event);
+      this.#narrator.event?.(event);
       this.picture.event(event);
       if (!this.#isDrawn(event)) continue;
       this.#drawn++;
@@ -428,7 +428,7 @@ export class Stage {
   #flush(): void {
     this.#cancelFlush?.();
     this.#cancelFlush = undefined;
-    for (const row of this.#waiting.flush()) for (const drawn of within(row, this.lanes)) this.#teller.row(drawn);
+    for (const row of this.#waiting.flush()) for (const drawn of within(row, this.lanes)) this.#narrator.row(drawn);
   }
 
   #sleep(ms: number): Promise<void> {

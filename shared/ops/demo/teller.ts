@@ -4,7 +4,7 @@ import type { Text } from '../language.ts';
 import type { Row } from '../trace/rows.ts';
 import type { Verdict } from './claims.ts';
 
-export interface Teller {
+export interface Narrator {
   title(text: Text): void;
   /**
    * Called between scenes with the next scene's text. The scene starts when the promise resolves; a rejection ends the

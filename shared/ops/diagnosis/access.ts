@@ -50,13 +50,13 @@ function canRead(members: readonly Member[], voters: Voters): boolean | undefine
   if (voters.quorum === undefined) return undefined;
   if (!voters.canElect(voters.up)) return false;
   const isServed = answering('learner', members).some(
-    ({ said }) =>
-      !failsCheck(said, 'acceptors') &&
-      voters.canElect(heardBy(said, 'acceptor').filter((id) => voters.up.includes(id))),
+    ({ response }) =>
+      !failsCheck(response, 'acceptors') &&
+      voters.canElect(heardBy(response, 'acceptor').filter((id) => voters.up.includes(id))),
   );
   if (isServed) return true;
   const learners = ofRole('learner', members);
   const areAllAsked =
-    learners.length > 0 && learners.every((each) => typeof each.said !== 'string' || isUnreachable(each));
+    learners.length > 0 && learners.every((each) => typeof each.response !== 'string' || isUnreachable(each));
   return areAllAsked ? false : undefined;
 }

@@ -9,14 +9,15 @@ export const BACKUP_OLD_MS = 5 * 60_000;
 
 /** Returns the freshest backup report. A learner that the backup process cannot reach has an old report, or none. */
 export function backupOf(members: readonly Member[]): BackupReport | undefined {
-  const reports = answering('learner', members).flatMap(({ said }) => said.status.backup ?? []);
+  const reports = answering('learner', members).flatMap(({ response }) => response.status.backup ?? []);
   return reports.sort((a, b) => a.ageMs - b.ageMs)[0];
 }
 
 export function* backupProblems(members: readonly Member[]): Generator<Problem> {
   const backup = backupOf(members);
   if (backup === undefined) {
-    if (answering('learner', members).some(({ said }) => said.status.backupExpected)) yield { code: 'backup-silent' };
+    if (answering('learner', members).some(({ response }) => response.status.backupExpected))
+      yield { code: 'backup-silent' };
     return;
   }
   const { failure, spans, ageMs, missing } = backup;

@@ -54,7 +54,7 @@ function isEffect(
   const causes = problems.filter((each) => each.reason.code !== 'not-ready');
   if (causes.some((each) => isSame(each.member, member))) return true;
   const lacks = (check: 'acceptors' | 'learners'): boolean =>
-    answering(member.role, members).some(({ id, said }) => id === member.id && failsCheck(said, check));
+    answering(member.role, members).some(({ id, response }) => id === member.id && failsCheck(response, check));
   if (verdict.code === 'no-learner' && lacks('learners')) return true;
   const isExplained = causes.length > 0 || problems.some((each) => each.member?.role === 'acceptor');
   return lacks('acceptors') && isExplained && !voters.canChoose(voters.voting);

@@ -18,12 +18,12 @@ import type { Finding, Problem, Verdict } from './findings.ts';
 import {
   areLearnersPartitioned,
   areProposersPartitioned,
-  hearingsOf,
+  findLinkStates,
   lastHeard,
   linkFindings,
   otherLinkFindings,
 } from './links.ts';
-import type { Hearing } from './links.ts';
+import type { LinkState } from './links.ts';
 import { examineLogs } from './logs.ts';
 import type { LogHealth, Past } from './logs.ts';
 import { problemsOf } from './members.ts';
@@ -59,7 +59,7 @@ export interface Diagnosis {
   /** One process for each role and id. Findings refer to these. */
   readonly members: readonly Member[];
   readonly voters: Voters;
-  readonly hearings: readonly Hearing[];
+  readonly hearings: readonly LinkState[];
   readonly logs: readonly LogHealth[];
   /** The name of each store, by its log. */
   readonly storeNames: ReadonlyMap<string, string>;
@@ -72,9 +72,9 @@ export function diagnose({ members: all, notFound = new Map(), logsMax = Infinit
   const listed = all.filter(({ standby }) => standby !== 'unlisted');
   const [canDecide, reason] = judge(all, voters, notFound);
   const members = oneForEachId(listed);
-  const hearings = hearingsOf(members);
+  const hearings = findLinkStates(members);
   const away = members.filter(
-    ({ said }) => typeof said === 'string' || (said.role === 'acceptor' && !said.status.speaks),
+    ({ response }) => typeof response === 'string' || (response.role === 'acceptor' && !response.status.speaks),
   );
   const { logs, findings: ofLogs } = examineLogs(members, voters, reason, logsMax, past);
   const storeNames = nameStoreLogs(members, past?.storeNames);
@@ -126,7 +126,8 @@ export function diagnose({ members: all, notFound = new Map(), logsMax = Infinit
  * the same id last.
  */
 function oneForEachId(members: readonly Member[]): Member[] {
-  const rank = ({ said, standby }: Member): number => (standby !== undefined ? 0 : typeof said === 'string' ? 1 : 2);
+  const rank = ({ response, standby }: Member): number =>
+    standby !== undefined ? 0 : typeof response === 'string' ? 1 : 2;
   const byId = new Map<string, Member>();
   for (const member of members) {
     const key = `${member.place.role} ${member.id}`;
@@ -135,7 +136,7 @@ function oneForEachId(members: readonly Member[]): Member[] {
   return [...byId.values()];
 }
 
-function memberFindings(member: Member, voters: Voters, hearings: readonly Hearing[]): Finding[] {
+function memberFindings(member: Member, voters: Voters, hearings: readonly LinkState[]): Finding[] {
   const who = whoOf(member);
   const unheardMs = lastHeard(hearings.filter(({ from }) => isSame(from, who)));
   return [...problemsOf(member, voters)].map((problem) =>
@@ -153,8 +154,8 @@ function unheardAcceptors(members: readonly Member[], { ids, up }: Voters): Find
 function duplicates(members: readonly Member[]): Finding[] {
   const byId = new Map<string, { readonly who: Who; readonly addresses: Map<string, string> }>();
   for (const member of members) {
-    const { place, id, said, standby } = member;
-    const process = typeof said === 'string' || standby !== undefined ? undefined : processOf(said);
+    const { place, id, response, standby } = member;
+    const process = typeof response === 'string' || standby !== undefined ? undefined : processOf(response);
     if (process === undefined) continue;
     const known = byId.getOrInsert(`${place.role} ${id}`, { who: whoOf(member), addresses: new Map<string, string>() });
     known.addresses.set(process, place.address);
@@ -170,7 +171,9 @@ function* clusterProblems(
   voters: Voters,
   holding: Holding | undefined,
 ): Generator<Problem> {
-  if (members.some(({ said }) => typeof said !== 'string' && (said.status.process?.faults ?? []).length > 0))
+  if (
+    members.some(({ response }) => typeof response !== 'string' && (response.status.process?.faults ?? []).length > 0)
+  )
     yield { code: 'faults-injected' };
   const learners = ofRole('learner', members);
   const areLearnersAsked = learners.length > 0 && learners.every(({ absent }) => absent !== 'not asked');
@@ -183,17 +186,20 @@ function* clusterProblems(
   if (areLearnersPartitioned(members)) yield { code: 'learners-partitioned' };
   // Skip these checks if a learner is unreachable: it has its own finding, and may hold the logs that the others lack.
   if (!learners.some(isUnreachable)) {
-    const logs = common(answering('learner', members).map(({ said }) => unservedBy(said)));
+    const logs = common(answering('learner', members).map(({ response }) => unservedBy(response)));
     if (logs.length > 0 && areLearnersAsked) yield { code: 'log-unavailable', logs };
-    const needed = Math.max(0, ...answering('acceptor', members).map(({ said }) => said.status.journal?.holders ?? 0));
+    const needed = Math.max(
+      0,
+      ...answering('acceptor', members).map(({ response }) => response.status.journal?.holders ?? 0),
+    );
     const losses = voters.quorum === undefined ? 0 : toleratedLosses(voters.quorum);
     const running = new Set(answering('learner', members).map(({ id }) => id)).size;
     if (lacksHolders(members, voters)) yield { code: 'few-holders', needed, running };
     else if (holding !== undefined && limitByLearners(losses, holding) < losses)
       yield { code: 'few-copies', losses, ...holding };
   }
-  const versions = members.flatMap(({ said }) =>
-    typeof said === 'string' ? [] : (said.status.process?.version ?? []),
+  const versions = members.flatMap(({ response }) =>
+    typeof response === 'string' ? [] : (response.status.process?.version ?? []),
   );
   const protocols = [...new Set(members.flatMap((member) => statedProtocol(member) ?? []))].sort((a, b) => a - b);
   if (protocols.length > 1) yield { code: 'protocols-differ', protocols };
@@ -202,9 +208,11 @@ function* clusterProblems(
 
 /** Whether trimming is blocked, because no quorum of acceptors hears from enough learners. */
 function lacksHolders(members: readonly Member[], voters: Voters): boolean {
-  const lacking = answering('acceptor', members).flatMap(({ id, said, standby }) => {
-    const holders = heardBy(said, 'learner');
-    return standby === undefined && said.status.speaks && new Set(holders).size < (said.status.journal?.holders ?? 0)
+  const lacking = answering('acceptor', members).flatMap(({ id, response, standby }) => {
+    const holders = heardBy(response, 'learner');
+    return standby === undefined &&
+      response.status.speaks &&
+      new Set(holders).size < (response.status.journal?.holders ?? 0)
       ? id
       : [];
   });

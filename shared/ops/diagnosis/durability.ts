@@ -20,10 +20,10 @@ export interface Holding {
  * Combines the acceptors' reports about learners. Undefined if no voting acceptor that knows all logs has responded.
  */
 export function findHolding(members: readonly Member[]): Holding | undefined {
-  const reports = answering('acceptor', members).flatMap(({ said, standby }) => {
-    const { journal, speaks } = said.status;
+  const reports = answering('acceptor', members).flatMap(({ response, standby }) => {
+    const { journal, speaks } = response.status;
     if (journal?.copies === undefined || !speaks || standby !== undefined) return [];
-    return { learners: journal.learners, copies: journal.copies, heard: heardBy(said, 'learner').length };
+    return { learners: journal.learners, copies: journal.copies, heard: heardBy(response, 'learner').length };
   });
   if (reports.length === 0) return undefined;
   // An acceptor that is cut off from a learner counts too few copies, so use only the best-connected acceptors.

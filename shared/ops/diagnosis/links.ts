@@ -11,7 +11,7 @@ import type { Finding } from './findings.ts';
 const SLOW_MS = 100;
 
 /** The state of one direction of the link between two members. */
-export interface Hearing {
+export interface LinkState {
   readonly from: Who;
   readonly to: Who;
   /** Whether `to` receives messages from `from`. `unknown`: `to` has not reported it. */
@@ -29,21 +29,21 @@ export function exchangeMessages(from: Who, to: Who): boolean {
   return !isSame(from, to) && (from.role !== 'acceptor' || to.role !== 'acceptor');
 }
 
-export function hearingsOf(members: readonly Member[]): Hearing[] {
+export function findLinkStates(members: readonly Member[]): LinkState[] {
   return members.flatMap((from) =>
     members.flatMap((to) => (exchangeMessages(whoOf(from), whoOf(to)) ? hearingOf(from, to) : [])),
   );
 }
 
-function linkAt({ said }: Member, { place, id }: Member) {
-  if (typeof said === 'string') return undefined;
-  const link = linkOf(said, place.role, id);
-  return link && { ...link, isHeard: isHeard(said, link) };
+function linkAt({ response }: Member, { place, id }: Member) {
+  if (typeof response === 'string') return undefined;
+  const link = linkOf(response, place.role, id);
+  return link && { ...link, isHeard: isHeard(response, link) };
 }
 
-function hearingOf(speaker: Member, hearer: Member): Hearing {
+function hearingOf(speaker: Member, hearer: Member): LinkState {
   const pair = { from: whoOf(speaker), to: whoOf(hearer) };
-  if (typeof hearer.said === 'string') return { ...pair, state: 'unknown' };
+  if (typeof hearer.response === 'string') return { ...pair, state: 'unknown' };
   const back = linkAt(speaker, hearer);
   // Learners do not track proposers, so use the reverse direction: if the proposer gets responses, its requests arrive.
   const isAsked = pair.from.role === 'proposer' && pair.to.role === 'learner';
@@ -64,7 +64,7 @@ function hearingOf(speaker: Member, hearer: Member): Hearing {
  * Finds partitions and slow links. Links of the members in `away` are ignored, because those are silent for another
  * reason.
  */
-export function linkFindings(all: readonly Hearing[], away: readonly Who[]): Finding[] {
+export function linkFindings(all: readonly LinkState[], away: readonly Who[]): Finding[] {
   const between = all.filter((hearing) => !away.some((member) => involves(hearing, member)));
   const partitions = blame(between.filter(({ state }) => state === 'unheard')).map(({ member, peers, hearings }) => {
     const inward = hearings.filter(({ to }) => isSame(to, member)).length;
@@ -82,12 +82,12 @@ export function linkFindings(all: readonly Hearing[], away: readonly Who[]): Fin
 }
 
 /** Returns how long ago the last message arrived on any of these links, if that is reported. */
-export function lastHeard(hearings: readonly Hearing[]): number | undefined {
+export function lastHeard(hearings: readonly LinkState[]): number | undefined {
   const times = hearings.flatMap(({ forMs }) => forMs ?? []);
   return times.length === 0 ? undefined : Math.min(...times);
 }
 
-function involves({ from, to }: Hearing, member: Who): boolean {
+function involves({ from, to }: LinkState, member: Who): boolean {
   return isSame(from, member) || isSame(to, member);
 }
 
@@ -99,7 +99,7 @@ function distinct(all: readonly Who[]): Who[] {
  * Picks a few members that explain all these bad links, by repeatedly taking the member involved in the most. A tie
  * goes to the receiving side.
  */
-function blame(all: readonly Hearing[]): { member: Who; peers: Who[]; hearings: Hearing[] }[] {
+function blame(all: readonly LinkState[]): { member: Who; peers: Who[]; hearings: LinkState[] }[] {
   const [most] = distinct([...all.map(({ to }) => to), ...all.map(({ from }) => from)])
     .map((member) => ({ member, hearings: all.filter((each) => involves(each, member)) }))
     .sort((a, b) => b.hearings.length - a.hearings.length);
@@ -114,16 +114,16 @@ function blame(all: readonly Hearing[]): { member: Who; peers: Who[]; hearings: 
  */
 export function otherLinkFindings(members: readonly Member[]): Finding[] {
   return members.flatMap((member) => {
-    const { said } = member;
-    if (typeof said === 'string') return [];
+    const { response } = member;
+    if (typeof response === 'string') return [];
     const isCovered = (peer: Who): boolean =>
       members.some(
         (other) =>
           isSame(whoOf(other), peer) &&
-          (typeof other.said === 'string' ? isUnreachable(other) : exchangeMessages(peer, whoOf(member))),
+          (typeof other.response === 'string' ? isUnreachable(other) : exchangeMessages(peer, whoOf(member))),
       );
     const peers = ROLES.flatMap((role) =>
-      linksTo(role, said).flatMap((link) => (isHeard(said, link) ? [] : { role, id: link.id })),
+      linksTo(role, response).flatMap((link) => (isHeard(response, link) ? [] : { role, id: link.id })),
     ).filter((peer) => !isCovered(peer));
     return peers.length === 0 ? [] : finding({ code: 'peers-unheard', peers }, whoOf(member));
   });
@@ -134,9 +134,9 @@ export function otherLinkFindings(members: readonly Member[]): Finding[] {
  * is enough that one of them does.
  */
 function misses(role: Who['role'], members: readonly Member[], hearer: number, other: number): boolean {
-  const heard = answering(role, members).flatMap(({ id, said }) => {
-    const link = id === hearer ? linkOf(said, role, other) : undefined;
-    return link === undefined ? [] : isHeard(said, link);
+  const heard = answering(role, members).flatMap(({ id, response }) => {
+    const link = id === hearer ? linkOf(response, role, other) : undefined;
+    return link === undefined ? [] : isHeard(response, link);
   });
   return heard.length > 0 && !heard.includes(true);
 }
@@ -155,14 +155,14 @@ export function areLearnersPartitioned(members: readonly Member[]): boolean {
   const fails = (a: number, b: number): boolean => misses('learner', members, a, b);
   const count = (some: readonly Member[]): number => new Set(some.map(({ id }) => id)).size;
   const alone = count(
-    learners.filter(({ id, said }) =>
-      linksTo('learner', said).every((link) => fails(id, link.id) || fails(link.id, id)),
+    learners.filter(({ id, response }) =>
+      linksTo('learner', response).every((link) => fails(id, link.id) || fails(link.id, id)),
     ),
   );
   const down = ofRole('learner', members).filter(
     (each) => isUnreachable(each) && learners.every(({ id }) => fails(id, each.id)),
   );
-  const running = learners.map(({ said }) => 1 + linksTo('learner', said).length - down.length);
-  const holders = answering('acceptor', members).map(({ said }) => said.status.journal?.holders ?? 0);
+  const running = learners.map(({ response }) => 1 + linksTo('learner', response).length - down.length);
+  const holders = answering('acceptor', members).map(({ response }) => response.status.journal?.holders ?? 0);
   return count(learners) > 1 && alone > 0 && Math.max(count(learners), ...running) - alone < Math.max(2, ...holders);
 }

@@ -69,8 +69,8 @@ export function examineLogs(
   past: Past | undefined,
 ): { logs: LogHealth[]; findings: Finding[] } {
   const claims = new Map<string, Claim[]>();
-  for (const { id, said } of voters.proposers)
-    for (const claim of said.logs) claims.getOrInsert(claim.log, []).push({ ...claim, id });
+  for (const { id, response } of voters.proposers)
+    for (const claim of response.logs) claims.getOrInsert(claim.log, []).push({ ...claim, id });
   const vacancies = new Map<number, Vacancy & { readonly logs: string[] }>();
   const rows = logRows(members).filter(({ log }, at) => at < logsMax || isStoreLog(log));
   const logs = rows
@@ -140,7 +140,7 @@ function obstacleOf(
 }
 
 function lagFindings(logs: readonly LogHealth[], members: readonly Member[], past: Past): Finding[] {
-  return answering('learner', members).flatMap(({ id, said: { status } }) => {
+  return answering('learner', members).flatMap(({ id, response: { status } }) => {
     const late = logs
       .filter(({ row }) => owns(status.members, groupOf(status), row.log))
       // Skip a log that no learner lists, since it may have been ended.

@@ -8,7 +8,7 @@ import { Leading } from '../../wire/gen/synod/v1/proposer.ts';
 import { isAnotherHeard, unknownAcceptors } from '../configured.ts';
 import type { RoleName } from '../endpoints.ts';
 import { answering, failsCheck, heardBy, isReady, isUnreachable, ofRole, whoOf } from '../member.ts';
-import type { Member, Said, SaidBy } from '../member.ts';
+import type { Member, MemberResponse, ResponseOf } from '../member.ts';
 import { storeRows } from '../store/rows.ts';
 import type { Verdict } from './findings.ts';
 import { refusedLogs, without } from './voters.ts';
@@ -34,11 +34,11 @@ export function judge(members: readonly Member[], voters: Voters, notFound: Read
 function checkPreconditions(members: readonly Member[], voters: Voters): Judgment | undefined {
   const pending = members.filter(({ isPending }) => isPending).map(whoOf);
   if (pending.length > 0) return [null, { code: 'pending', members: pending }];
-  if (members.every(({ said }) => typeof said === 'string'))
+  if (members.every(({ response }) => typeof response === 'string'))
     return [null, { code: members.some(({ deniesCaller }) => deniesCaller) ? 'no-access' : 'no-answer' }];
   const clusters = new Map<string, string[]>();
-  for (const { place, said } of members) {
-    const cluster = typeof said === 'string' ? '' : (said.status.header?.cluster ?? '');
+  for (const { place, response } of members) {
+    const cluster = typeof response === 'string' ? '' : (response.status.header?.cluster ?? '');
     if (cluster !== '') clusters.getOrInsert(cluster, []).push(place.address);
   }
   if (clusters.size > 1) return [voters.hasWorkingSide && null, { code: 'clusters-differ', clusters: [...clusters] }];
@@ -65,7 +65,8 @@ function checkPhase2(members: readonly Member[], voters: Voters): Judgment | und
 function checkPhase1(members: readonly Member[], voters: Voters): Judgment | undefined {
   const isReached = !areAllProposersAsked(members) || voters.proposers.some(({ reached }) => voters.canElect(reached));
   if (voters.canElect(voters.up) && isReached) return undefined;
-  if (answering('proposer', members).every(({ said }) => said.status.led === 0)) return [false, { code: 'no-leaders' }];
+  if (answering('proposer', members).every(({ response }) => response.status.led === 0))
+    return [false, { code: 'no-leaders' }];
   // Require only that a learner runs: none can reach a phase-1 quorum now, but it can still send session tables.
   if (noneIs('learner', members, () => true)) return withoutLearner(voters);
   const outage = findPartialOutage(members, voters);
@@ -76,11 +77,12 @@ function checkPhase1(members: readonly Member[], voters: Voters): Judgment | und
 function checkServing(members: readonly Member[], voters: Voters): Judgment {
   const areAll = areAllProposersAsked(members);
   // Heartbeats may get through while votes do not. A proposer detects that with its probe proposals.
-  if (noneIs('proposer', members, (said) => !failsCheck(said, 'acceptors')))
+  if (noneIs('proposer', members, (response) => !failsCheck(response, 'acceptors')))
     return areAll ? [false, { code: 'no-votes' }] : tooFewAsked('proposer');
   // Do not require readiness: a learner that is not ready, for example because its disk is full, still serves what it
   // has.
-  if (noneIs('learner', members, (said) => voters.canElect(heardBy(said, 'acceptor')))) return withoutLearner(voters);
+  if (noneIs('learner', members, (response) => voters.canElect(heardBy(response, 'acceptor'))))
+    return withoutLearner(voters);
   const isNoneReady = noneIs('proposer', members, isReady);
   const missing = missingValues(members);
   if (missing !== undefined) return [false, missing];
@@ -96,7 +98,7 @@ function checkServing(members: readonly Member[], voters: Voters): Judgment {
 function findPartialOutage(members: readonly Member[], voters: Voters): Verdict | undefined {
   const stopped = stoppedLogs(members);
   if (stopped.length > 0) return { code: 'logs-stopped', logs: stopped };
-  const refused = new Set(members.flatMap(({ said }) => refusedLogs(said)));
+  const refused = new Set(members.flatMap(({ response }) => refusedLogs(response)));
   const logs = [...refused].filter((log) => voters.lacksRoom(log)).sort();
   if (logs.length > 0) return { code: 'logs-refused', logs };
   return findStoreOutage(members, voters);
@@ -104,16 +106,16 @@ function findPartialOutage(members: readonly Member[], voters: Voters): Verdict 
 
 /** Every write to a store goes through a learner, so a store can fail while the acceptors have room for its log. */
 function findStoreOutage(members: readonly Member[], voters: Voters): Verdict | undefined {
-  const learners = answering('learner', members).map(({ said }) => said);
+  const learners = answering('learner', members).map(({ response }) => response);
   const areAllKnown = learners.length > 0 && !mayAnotherLearnerRun(members);
-  if (areAllKnown && learners.every((said) => failsCheck(said, 'disk') || said.status.lacksProposer))
+  if (areAllKnown && learners.every((response) => failsCheck(response, 'disk') || response.status.lacksProposer))
     return { code: 'learners-blocked' };
   // Ignore learners that are cut off from the acceptors, because they may still show an alarm that has been cleared.
-  const current = learners.filter((said) => voters.canChoose(heardBy(said, 'acceptor')));
+  const current = learners.filter((response) => voters.canChoose(heardBy(response, 'acceptor')));
   const full = current.flatMap(({ status }) => status.stores).filter(({ isFull }) => isFull);
   if (full.length > 0) return { code: 'stores-full', stores: [...new Set(full.map(({ name }) => name))].sort() };
   const answered = answering('learner', members).map(({ id }) => id);
-  const unasked = learners.flatMap((said) => heardBy(said, 'learner')).filter((id) => !answered.includes(id));
+  const unasked = learners.flatMap((response) => heardBy(response, 'learner')).filter((id) => !answered.includes(id));
   const unserved = storeRows(learners.map(({ status }) => status))
     .filter(({ isUnserved, learners: holders }) => isUnserved && !holders.some((id) => unasked.includes(id)))
     .map(({ name }) => name);
@@ -125,11 +127,11 @@ function findStoreOutage(members: readonly Member[], voters: Voters): Verdict | 
  * proposer leads.
  */
 function stoppedLogs(members: readonly Member[]): string[] {
-  const learners = answering('learner', members).map(({ said }) => said);
+  const learners = answering('learner', members).map(({ response }) => response);
   const unserved = mayAnotherLearnerRun(members)
     ? []
-    : commonToHolders(learners, (said) => [...unservedBy(said), ...said.status.stalled]);
-  const proposers = answering('proposer', members).map(({ said }) => said);
+    : commonToHolders(learners, (response) => [...unservedBy(response), ...response.status.stalled]);
+  const proposers = answering('proposer', members).map(({ response }) => response);
   const isLed = (log: string): boolean =>
     proposers.some(({ logs }) => logs.some((each) => each.log === log && each.leading === Leading.LEADING_LEADS));
   const unled = proposers.flatMap(({ status }) => status.stoppedLogs).filter((log) => !isLed(log));
@@ -141,9 +143,9 @@ function stoppedLogs(members: readonly Member[]): string[] {
  * it.
  */
 function mayAnotherLearnerRun(members: readonly Member[]): boolean {
-  const heard = answering('learner', members).flatMap(({ said }) => heardBy(said, 'learner'));
+  const heard = answering('learner', members).flatMap(({ response }) => heardBy(response, 'learner'));
   return ofRole('learner', members).some(
-    ({ id, said, absent }) => typeof said === 'string' && (absent === 'not asked' || heard.includes(id)),
+    ({ id, response, absent }) => typeof response === 'string' && (absent === 'not asked' || heard.includes(id)),
   );
 }
 
@@ -169,17 +171,17 @@ function checkDnsResults(members: readonly Member[], notFound: ReadonlyMap<RoleN
  */
 function withoutLearner(voters: Voters): Judgment {
   let [led, writable] = [0, 0];
-  for (const { said } of connected(voters)) {
-    led += said.status.led;
-    writable += said.status.ledWithTable ?? 0;
+  for (const { response } of connected(voters)) {
+    led += response.status.led;
+    writable += response.status.ledWithTable ?? 0;
   }
   return [false, { code: 'no-learner', led, writable }];
 }
 
 /** Finds the logs that no reachable learner can serve, because each lacks values that the acceptors have dropped. */
 export function missingValues(members: readonly Member[]): Extract<Verdict, { code: 'values-missing' }> | undefined {
-  const answers = answering('learner', members).map(({ said }) => said);
-  const away = ofRole('learner', members).filter(({ said }) => typeof said === 'string');
+  const answers = answering('learner', members).map(({ response }) => response);
+  const away = ofRole('learner', members).filter(({ response }) => typeof response === 'string');
   if (mayAnotherLearnerRun(members)) return undefined;
   const statuses = answers.map(({ status }) => status);
   const lost = new Set(away.length > 0 ? [] : statuses.flatMap((each) => each.lost));
@@ -199,7 +201,7 @@ export function missingValues(members: readonly Member[]): Extract<Verdict, { co
  * Returns the logs that a learner does not serve. Each list in its status is truncated separately, so `lost` may name
  * logs that `lacking` omits.
  */
-export function unservedBy({ status }: SaidBy<'learner'>): string[] {
+export function unservedBy({ status }: ResponseOf<'learner'>): string[] {
   return [...status.lost, ...status.lacking, ...status.stopped.map(({ log }) => log)];
 }
 
@@ -208,10 +210,10 @@ export function unservedBy({ status }: SaidBy<'learner'>): string[] {
  * store, so they are ignored for it.
  */
 function commonToHolders(
-  learners: readonly SaidBy<'learner'>[],
-  listOf: (said: SaidBy<'learner'>) => readonly string[],
+  learners: readonly ResponseOf<'learner'>[],
+  listOf: (response: ResponseOf<'learner'>) => readonly string[],
 ): string[] {
-  const lists = learners.map((said) => [said.status, new Set(listOf(said))] as const);
+  const lists = learners.map((response) => [response.status, new Set(listOf(response))] as const);
   return [...new Set(lists.flatMap(([, logs]) => [...logs]))].filter((log) =>
     lists.every(([status, logs]) => logs.has(log) || !owns(status.members, groupOf(status), log)),
   );
@@ -227,9 +229,9 @@ export function common(lists: readonly (readonly string[])[]): string[] {
  * Whether the proposer hears from a learner that is in contact with an acceptor. A learner that is not may have only an
  * outdated session table.
  */
-function hasCurrentLearner({ said, lacksLearner }: Proposer, members: readonly Member[]): boolean {
-  const heard = heardBy(said, 'learner');
-  const deaf = answering('learner', members).filter((each) => heardBy(each.said, 'acceptor').length === 0);
+function hasCurrentLearner({ response, lacksLearner }: Proposer, members: readonly Member[]): boolean {
+  const heard = heardBy(response, 'learner');
+  const deaf = answering('learner', members).filter((each) => heardBy(each.response, 'acceptor').length === 0);
   return heard.length === 0 ? !lacksLearner : heard.some((id) => !deaf.some((each) => each.id === id));
 }
 
@@ -238,10 +240,11 @@ function connected(voters: Voters): Proposer[] {
 }
 
 /** Whether the role has polled members, and each of them is unreachable or fails the test. */
-function noneIs(role: RoleName, members: readonly Member[], test: (said: Said) => boolean): boolean {
+function noneIs(role: RoleName, members: readonly Member[], test: (response: MemberResponse) => boolean): boolean {
   const all = ofRole(role, members);
   return (
-    all.length > 0 && all.every((each) => (typeof each.said === 'string' ? isUnreachable(each) : !test(each.said)))
+    all.length > 0 &&
+    all.every((each) => (typeof each.response === 'string' ? isUnreachable(each) : !test(each.response)))
   );
 }
 

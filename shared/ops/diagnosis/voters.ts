@@ -4,15 +4,15 @@ import { bitCount } from '../../paxos/quorum/quorum.ts';
 import type { QuorumSystem } from '../../paxos/quorum/quorum.ts';
 import { quorumSystem } from '../../paxos/quorum/setting.ts';
 import { unknownAcceptors } from '../configured.ts';
-import { laterOf, unlessMalformed } from '../later.ts';
+import { findLatestConfiguration, unlessMalformed } from '../later.ts';
 import { answering, failsCheck, heardBy, isHeard, linkOf, linksTo, ofRole } from '../member.ts';
-import type { Member, Said, SaidBy } from '../member.ts';
+import type { Member, MemberResponse, ResponseOf } from '../member.ts';
 import type { Votes } from './findings.ts';
 
 /** A proposer that responded to the poll. */
 export interface Proposer {
   readonly id: number;
-  readonly said: SaidBy<'proposer'>;
+  readonly response: ResponseOf<'proposer'>;
   /** The acceptors that exchange messages with this proposer in both directions. */
   readonly reached: readonly number[];
   /** The acceptors in `reached` that can vote. */
@@ -42,27 +42,27 @@ export class Voters {
 
   constructor(all: readonly Member[]) {
     const members = all.filter(({ standby }) => standby !== 'unlisted');
-    const answers = members.flatMap(({ said }) => (typeof said === 'string' ? [] : said));
+    const answers = members.flatMap(({ response }) => (typeof response === 'string' ? [] : response));
     const asked = ofRole('acceptor', members);
     // R17: use the latest configuration, since members that have not seen it yet will switch to it on their own.
-    const later = laterOf(all);
+    const later = findLatestConfiguration(all);
     // If no acceptor was polled, rely on what the other members report about them.
-    const known = asked.length > 0 ? asked : answers.flatMap((said) => linksTo('acceptor', said));
+    const known = asked.length > 0 ? asked : answers.flatMap((response) => linksTo('acceptor', response));
     const up =
       asked.length > 0
         ? asked.filter(takesPart).map(({ id }) => id)
-        : answers.flatMap((said) => heardBy(said, 'acceptor'));
+        : answers.flatMap((response) => heardBy(response, 'acceptor'));
     this.#members = members;
     this.ids = later === undefined ? [...new Set(known.map(({ id }) => id))].sort((a, b) => a - b) : idsOf(later);
     this.settings = later === undefined ? [...new Set(answers.map(settingOf))].filter(Boolean) : [later.quorum];
     this.quorum = this.settings.length === 1 ? this.#system(this.settings.join()) : undefined;
     this.up = this.ids.filter((id) => up.includes(id));
     this.full = answering('acceptor', members)
-      .filter((each) => takesPart(each) && each.said.status.journal?.hasRoom === false)
+      .filter((each) => takesPart(each) && each.response.status.journal?.hasRoom === false)
       .map(({ id }) => id);
     const pending = asked.filter(({ isPending }) => isPending).map(({ id }) => id);
     const able = without(this.up, [...this.full, ...pending, ...unknownAcceptors(members)]);
-    this.proposers = answering('proposer', members).map(({ id, said }) => proposerOf(id, said, able, members));
+    this.proposers = answering('proposer', members).map(({ id, response }) => proposerOf(id, response, able, members));
     const ranked = this.proposers
       .map(({ voting }) => voting)
       .sort((a, b) => Number(this.canChoose(b)) - Number(this.canChoose(a)) || b.length - a.length);
@@ -94,7 +94,7 @@ export class Voters {
 
   /** Whether some acceptors refuse new values for this log, and the rest of `voting` do not form a quorum. */
   lacksRoom(log: string, voting = this.voting): boolean {
-    const refusing = this.#members.filter(({ said }) => refusedLogs(said).includes(log)).map(({ id }) => id);
+    const refusing = this.#members.filter(({ response }) => refusedLogs(response).includes(log)).map(({ id }) => id);
     return refusing.length > 0 && !this.canChoose(without(voting, refusing));
   }
 
@@ -104,12 +104,14 @@ export class Voters {
    */
   get hasWorkingSide(): boolean {
     const members = this.#members;
-    const setting = (said: Said): string => (this.settings.length > 1 ? settingOf(said) : this.settings.join());
-    const sideOf = (said: Said): string => `${setting(said)} ${said.status.header?.cluster ?? ''}`;
-    return members.some(({ said: one }) => {
+    const setting = (response: MemberResponse): string =>
+      this.settings.length > 1 ? settingOf(response) : this.settings.join();
+    const sideOf = (response: MemberResponse): string =>
+      `${setting(response)} ${response.status.header?.cluster ?? ''}`;
+    return members.some(({ response: one }) => {
       if (typeof one === 'string') return false;
-      const side = members.filter(({ said, absent }) =>
-        typeof said === 'string' ? absent === 'not asked' : sideOf(said) === sideOf(one),
+      const side = members.filter(({ response, absent }) =>
+        typeof response === 'string' ? absent === 'not asked' : sideOf(response) === sideOf(one),
       );
       const up = ofRole('acceptor', side).flatMap((each) => (takesPart(each) ? each.id : []));
       const isQuorum = this.#system(setting(one))?.isPhase2(maskOf(this.ids, up)) ?? true;
@@ -136,34 +138,37 @@ export function without(ids: readonly number[], others: readonly number[]): numb
 }
 
 /** The logs for which an acceptor takes no new values, though its journal has room. */
-export function refusedLogs(said: Said | string): readonly string[] {
-  if (typeof said === 'string' || said.role !== 'acceptor' || said.status.journal?.hasRoom !== true) return [];
-  return said.status.journal.refusedLogs;
+export function refusedLogs(response: MemberResponse | string): readonly string[] {
+  if (typeof response === 'string' || response.role !== 'acceptor' || response.status.journal?.hasRoom !== true)
+    return [];
+  return response.status.journal.refusedLogs;
 }
 
 function proposerOf(
   id: number,
-  said: SaidBy<'proposer'>,
+  response: ResponseOf<'proposer'>,
   able: readonly number[],
   members: readonly Member[],
 ): Proposer {
   // Assume that an acceptor receives the proposer's messages unless it reports otherwise.
   const deaf = answering('acceptor', members).flatMap((acceptor) => {
-    const link = linkOf(acceptor.said, 'proposer', id);
-    return link === undefined || isHeard(acceptor.said, link) ? [] : acceptor.id;
+    const link = linkOf(acceptor.response, 'proposer', id);
+    return link === undefined || isHeard(acceptor.response, link) ? [] : acceptor.id;
   });
-  const reached = without(heardBy(said, 'acceptor'), deaf);
+  const reached = without(heardBy(response, 'acceptor'), deaf);
   // A proposer that finds learners by DNS may know of none, so fall back on its readiness check.
   const lacksLearner =
-    linksTo('learner', said).length === 0 ? failsCheck(said, 'learners') : heardBy(said, 'learner').length === 0;
-  return { id, said, reached, voting: able.filter((each) => reached.includes(each)), lacksLearner };
+    linksTo('learner', response).length === 0
+      ? failsCheck(response, 'learners')
+      : heardBy(response, 'learner').length === 0;
+  return { id, response, reached, voting: able.filter((each) => reached.includes(each)), lacksLearner };
 }
 
-function takesPart({ said, absent, standby }: Member): boolean {
+function takesPart({ response, absent, standby }: Member): boolean {
   if (standby !== undefined) return false;
-  return typeof said === 'string' ? absent === 'not asked' : said.role === 'acceptor' && said.status.speaks;
+  return typeof response === 'string' ? absent === 'not asked' : response.role === 'acceptor' && response.status.speaks;
 }
 
-function settingOf({ status }: Said): string {
+function settingOf({ status }: MemberResponse): string {
   return status.process?.quorumSetting ?? '';
 }

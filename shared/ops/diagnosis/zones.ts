@@ -27,7 +27,7 @@ const RISKS: Readonly<Record<string, Text>> = {
 
 /** Returns the newest list of members that any acceptor reports, or undefined if none has been chosen. */
 export function findList(members: readonly Member[]): ClusterMembers | undefined {
-  const lists = answering('acceptor', members).flatMap(({ said }) => said.status.members ?? []);
+  const lists = answering('acceptor', members).flatMap(({ response }) => response.status.members ?? []);
   const newest = lists.sort((a, b) => b.number - a.number)[0];
   return newest === undefined || newest.number === 0 ? undefined : readMembers(newest);
 }
@@ -37,18 +37,18 @@ export function findList(members: readonly Member[]): ClusterMembers | undefined
  * risks.
  */
 export function findZones(members: readonly Member[]): readonly ZoneStatus[] {
-  const reports = answering('acceptor', members).map(({ said }) => ({
-    zones: said.status.zones,
-    heard: (['acceptor', 'proposer', 'learner'] as const).flatMap((role) => heardBy(said, role)).length,
+  const reports = answering('acceptor', members).map(({ response }) => ({
+    zones: response.status.zones,
+    heard: (['acceptor', 'proposer', 'learner'] as const).flatMap((role) => heardBy(response, role)).length,
   }));
   return reports.filter(({ zones }) => zones.length > 0).sort((a, b) => b.heard - a.heard)[0]?.zones ?? [];
 }
 
 /** Returns the zones in which no member responds or is heard by another member. */
 export function listDownZones(members: readonly Member[], list: ClusterMembers | undefined): string[] {
-  const said = MEMBER_ROLES.flatMap((role) => answering(role, members));
+  const response = MEMBER_ROLES.flatMap((role) => answering(role, members));
   const isUp = ({ role, id }: MemberName): boolean =>
-    said.some((each) => (each.place.role === role && each.id === id) || heardBy(each.said, role).includes(id));
+    response.some((each) => (each.place.role === role && each.id === id) || heardBy(each.response, role).includes(id));
   const listed = list?.members ?? [];
   return listZones(list ?? NO_MEMBERS).filter((zone) => !listed.some((each) => each.zone === zone && isUp(each)));
 }

@@ -40,7 +40,9 @@ export interface StoreRow {
 export function storeRows(learners: readonly StoresReport[]): StoreRow[] {
   const newestFirst = learners.toSorted((a, b) => (b.members?.number ?? 0) - (a.members?.number ?? 0));
   const listed = newestFirst[0]?.members?.members.filter(({ role }) => role === Role.ROLE_LEARNER) ?? [];
-  const reports = newestFirst.flatMap((said) => said.stores.map((store) => ({ ...store, at: groupOf(said) })));
+  const reports = newestFirst.flatMap((response) =>
+    response.stores.map((store) => ({ ...store, at: groupOf(response) })),
+  );
   return Array.from(
     Map.groupBy(reports, ({ number }) => number),
     ([number, all]): StoreRow => {
@@ -68,7 +70,7 @@ export function storeRows(learners: readonly StoresReport[]): StoreRow[] {
 }
 
 export function storeRowsOf(members: readonly Member[]): StoreRow[] {
-  return storeRows(answering('learner', members).map(({ said }) => said.status));
+  return storeRows(answering('learner', members).map(({ response }) => response.status));
 }
 
 /** Maps each store's log to the store's name. Returns `known` if no learner reports any store. */
@@ -76,7 +78,7 @@ export function nameStoreLogs(
   members: readonly Member[],
   known?: ReadonlyMap<string, string>,
 ): ReadonlyMap<string, string> {
-  const stores = answering('learner', members).flatMap(({ said }) => said.status.stores);
+  const stores = answering('learner', members).flatMap(({ response }) => response.status.stores);
   if (stores.length === 0 && known !== undefined) return known;
   return new Map([DEFAULT_STORE, ...stores].map(({ number, name }) => [storeLog(number), name]));
 }

@@ -35,7 +35,7 @@ export interface Learner extends StoresReport {
  * Lists the created stores, with the id of the cluster that responded, since a client's addresses may lead to several
  * clusters.
  */
-export async function listedBy(client: SynodClient, options: { signal?: AbortSignal } = {}): Promise<Listed> {
+export async function listStores(client: SynodClient, options: { signal?: AbortSignal } = {}): Promise<Listed> {
   const { stores } = decodeJson(await client.ask('stores', encodeJson({}), options)) as StoresList;
   return { stores, cluster: client.cluster };
 }
@@ -57,14 +57,14 @@ export async function askLearners(
     const request = { header: clientHeader() };
     const { status } = LearnerServiceService;
     for (;;) {
-      const said = await ask(reach, 'learner', address, status, request, reach.timeoutMs);
-      const { stores, stopped, header, group, members } = said;
+      const response = await ask(reach, 'learner', address, status, request, reach.timeoutMs);
+      const { stores, stopped, header, group, members } = response;
       // Combine both lists, because each is truncated separately.
-      const lacking = [...said.lost, ...said.lacking];
+      const lacking = [...response.lost, ...response.lacking];
       const isTried =
         awaited === undefined ||
         stores.length === 0 ||
-        isElsewhere(said, awaited) ||
+        isElsewhere(response, awaited) ||
         triedAt(stores, awaited) !== undefined;
       const isOther = isOtherId(cluster, header);
       if ((isTried && (members?.number ?? 0) >= list) || isOther || performance.now() >= end || signal.aborted)
@@ -82,8 +82,8 @@ function isOtherId(cluster: string, header: Header | undefined): boolean {
 }
 
 /** Whether the learner reports that the store belongs to a group other than its own. */
-function isElsewhere(said: StoresReport, store: StoreEntry): boolean {
-  return said.stores.find(({ number }) => number === store.number)?.groups.includes(groupOf(said)) === false;
+function isElsewhere(response: StoresReport, store: StoreEntry): boolean {
+  return response.stores.find(({ number }) => number === store.number)?.groups.includes(groupOf(response)) === false;
 }
 
 function triedAt(stores: readonly StoreAddress[], store: StoreEntry): StoreAddress | undefined {

@@ -11,7 +11,7 @@ test.each([
   const env = { SYNOD_ENDPOINTS: 'acceptor=dns:synod-acceptors:7101' };
   const lookup = { find: () => Promise.resolve([{ target, addresses: ['[fd00::4]:7101'] }]) };
   const endpoints = await findEndpoints({}, { env, lookup, listens: () => Promise.resolve(true) });
-  const spare = { id: 4, place: endpoints.places[0]!, said: '', standby: 'unlisted' as const };
+  const spare = { id: 4, place: endpoints.places[0]!, response: '', standby: 'unlisted' as const };
   const { advice, command } = standbyAdvice(spare, {}, { endpoints, io: { env } } as unknown as Context);
   expect(command).toBe(`synodctl acceptor add 4 --address ${address}`);
   // It may have been removed on purpose.
@@ -21,6 +21,6 @@ test.each([
 test('a spare under the id of a member may run elsewhere, and the advice says what to add then', async () => {
   const env = { SYNOD_ENDPOINTS: 'acceptor=new-host:7101' };
   const endpoints = await findEndpoints({}, { env, listens: () => Promise.resolve(true) });
-  const spare = { id: 3, place: endpoints.places[0]!, said: '', standby: 'lost' as const };
+  const spare = { id: 3, place: endpoints.places[0]!, response: '', standby: 'lost' as const };
   expect(standbyAdvice(spare, {}, { endpoints, io: { env } } as unknown as Context).advice).toContain('add --address');
 });

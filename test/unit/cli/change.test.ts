@@ -19,12 +19,12 @@ import {
   risksOf,
 } from '../../../shared/ops/configuration/words.ts';
 import { Endpoints, findEndpoints } from '../../../shared/ops/endpoints.ts';
-import { askPlace } from '../../../shared/ops/gather.ts';
+import { pollMember } from '../../../shared/ops/gather.ts';
 import { successorOf } from '../../../shared/membership/configuration.ts';
 import type { Configuration } from '../../../shared/membership/configuration.ts';
 import { differencesOf } from '../../../shared/membership/differences.ts';
-import { laterOf } from '../../../shared/ops/later.ts';
-import type { Member, Said } from '../../../shared/ops/member.ts';
+import { findLatestConfiguration } from '../../../shared/ops/later.ts';
+import type { Member, MemberResponse } from '../../../shared/ops/member.ts';
 import { endsLearning } from '../../../shared/ops/configuration/examine.ts';
 import { writeConfiguration } from '../../../shared/wire/codec/configuration.ts';
 import { writeStanding } from '../../../shared/wire/codec/succession.ts';
@@ -187,18 +187,21 @@ test('nobody is told to delete the data of an acceptor that is a member again', 
 
 test('the end of a change names the folders to delete, and --acceptors only if none of the first is left', () => {
   const five = after(first, '1 2 3 4 5');
-  const said = (disks: string, local?: { data: string }): string => {
+  const response = (disks: string, local?: { data: string }): string => {
     const seen = view([first, five, after(five, disks)], {});
     return doneLines(seen.present, seen, progressOf(seen), local).join('\n');
   };
-  expect(said('1 2 3', { data: 'd' })).toContain(
+  expect(response('1 2 3', { data: 'd' })).toContain(
     'You can delete d/acceptor-4 and d/acceptor-5. npm start then stops acceptors 4, 5.',
   );
-  expect(said('2 3 4 5', { data: 'd' })).not.toContain('delete');
-  expect(said('3 4 5')).not.toContain('--acceptors');
-  expect(said('4 5 6')).toMatch(/the last of those in --acceptors\.\nYou can stop acceptors 1, 2, 3/);
-  expect(said('4 5 6')).not.toContain('No disk');
-  expect([said('1 2 3 4 5 6'), said('1 2 3 4 5b')].map((text) => text.includes('No disk'))).toEqual([false, true]);
+  expect(response('2 3 4 5', { data: 'd' })).not.toContain('delete');
+  expect(response('3 4 5')).not.toContain('--acceptors');
+  expect(response('4 5 6')).toMatch(/the last of those in --acceptors\.\nYou can stop acceptors 1, 2, 3/);
+  expect(response('4 5 6')).not.toContain('No disk');
+  expect([response('1 2 3 4 5 6'), response('1 2 3 4 5b')].map((text) => text.includes('No disk'))).toEqual([
+    false,
+    true,
+  ]);
 });
 
 test('whoever removes the last of the first acceptors is told that a learner must know their successors', () => {
@@ -257,7 +260,7 @@ test('proposers and learners are asked for new members only, and a guessed port 
   const at = (role: 'proposer' | 'learner', id: number, ...named: string[]): Member => ({
     place: { role, id, address: `${role}:${id}`, listening: true, isGuessed: id > 1 },
     id,
-    said: { role, status: { links: named.map((address) => ({ address })) } } as unknown as Said,
+    response: { role, status: { links: named.map((address) => ({ address })) } } as unknown as MemberResponse,
   });
   const members = [at('proposer', 1, 'proposer:2'), at('proposer', 2), at('proposer', 3, 'proposer:3')];
   const asked: string[] = [];
@@ -362,9 +365,9 @@ describe('a listener at a free port of a local cluster', () => {
         },
       }),
     );
-    const said = { history: history.map(writeConfiguration), standing, others };
+    const response = { history: history.map(writeConfiguration), standing, others };
     const server = new Server();
-    const get = (_: unknown, answer: sendUnaryData<GetResponse>): void => answer(null, said);
+    const get = (_: unknown, answer: sendUnaryData<GetResponse>): void => answer(null, response);
     const plan = (_: unknown, answer: sendUnaryData<never>): void => {
       onPlan();
       answer({ code: status.UNAVAILABLE, details: 'not now' });
@@ -422,20 +425,23 @@ describe('a listener at a free port of a local cluster', () => {
     server.addService(LearnerServiceService, { status: tell, logs });
     const place = { role: 'learner', id: 20, address: await bound(server), listening: true } as const;
     const reach = { endpoints: new Endpoints([place], 'the test'), timeoutMs: 60_000 };
-    const { said } = await askPlace(place, { all: true, logsMax: 2_500 }, reach);
-    expect([logs.mock.calls.length, typeof said === 'string' ? said : said.logs.length]).toEqual([pages, expected]);
+    const { response } = await pollMember(place, { all: true, logsMax: 2_500 }, reach);
+    expect([logs.mock.calls.length, typeof response === 'string' ? response : response.logs.length]).toEqual([
+      pages,
+      expected,
+    ]);
   });
 
   test('is believed by status only if another member names its address, or no other one answers', async () => {
     const { places } = await findEndpoints({}, { env: {}, listens: async () => true });
     const at = (id: number, configuration: Configuration) => {
       const status = { process: { configuration: writeConfiguration(configuration) }, links: [] };
-      return { place: places[id - 1]!, id, said: { role: 'acceptor', status } as unknown as Said };
+      return { place: places[id - 1]!, id, response: { role: 'acceptor', status } as unknown as MemberResponse };
     };
     const withFourth = next(firstOf(), memberOf(1), memberOf(2), { ...memberOf(4), address: '127.0.0.1:7104' });
     const third = next(withFourth, memberOf(1), memberOf(2), memberOf(5));
-    expect(laterOf([at(1, second), at(4, forged)])?.number).toBe(2);
-    expect(laterOf([at(1, withFourth), at(4, third)])?.number).toBe(3);
-    expect(laterOf([at(4, third)])?.number).toBe(3);
+    expect(findLatestConfiguration([at(1, second), at(4, forged)])?.number).toBe(2);
+    expect(findLatestConfiguration([at(1, withFourth), at(4, third)])?.number).toBe(3);
+    expect(findLatestConfiguration([at(4, third)])?.number).toBe(3);
   });
 });

@@ -12,8 +12,8 @@ import * as fast from '../../../shared/ops/demo/fast-claims.ts';
 import { Picture } from '../../../shared/ops/demo/picture.ts';
 import type { Band } from '../../../shared/ops/demo/picture.ts';
 import { contradiction, InconclusiveError, requireAllEvents, Stage } from '../../../shared/ops/demo/stage.ts';
-import type { Teller } from '../../../shared/ops/demo/teller.ts';
-import { TerminalTeller } from '../../../services/cli/demo/teller.ts';
+import type { Narrator } from '../../../shared/ops/demo/teller.ts';
+import { TerminalNarrator } from '../../../services/cli/demo/teller.ts';
 import { parseEndpoints } from '../../../shared/ops/endpoints.ts';
 import { errorLine, exitCodeOf } from '../../../services/cli/exit.ts';
 import { UsageError } from '../../../shared/ops/usage.ts';
@@ -300,7 +300,7 @@ test('the counts of FAST proposals are those of all proposers since the beginnin
     ({
       place: { role: 'proposer', id: 1, address, listening: true },
       id: 1,
-      said: {
+      response: {
         role: 'proposer',
         logs: [],
         status: {
@@ -327,14 +327,14 @@ describe('a scene', () => {
   });
 
   /** The events that have come when a scene begins. Member 1 says that it has done this; the event of it comes 5 seconds late. */
-  async function eventsBefore(said: object, early: Traced, late: Traced): Promise<Traced[]> {
+  async function eventsBefore(response: object, early: Traced, late: Traced): Promise<Traced[]> {
     jest.useFakeTimers();
     let before: Traced[] = [];
-    const teller = ({ events }: Stage) => ({ scene: () => (before = [...events]) }) as unknown as Teller;
+    const narrator = ({ events }: Stage) => ({ scene: () => (before = [...events]) }) as unknown as Narrator;
     const reach = { endpoints: parseEndpoints('proposer=127.0.0.1:1', '--endpoints'), timeoutMs: 5_000 };
     const { signal } = new AbortController();
-    const stage = new Stage(reach, { demo: 'multi', teller, signal, drawn: [], omitted: [], kill: undefined });
-    jest.spyOn(stage, 'members').mockResolvedValue([{ id: 1, said } as Member]);
+    const stage = new Stage(reach, { demo: 'multi', narrator, signal, drawn: [], omitted: [], kill: undefined });
+    jest.spyOn(stage, 'members').mockResolvedValue([{ id: 1, response } as Member]);
     stage.events.push(early);
     setTimeout(() => stage.events.push(late), 5_000);
     await Promise.all([stage.scene({ en: 'No majority votes.', zh: '中文' }), jest.runAllTimersAsync()]);
@@ -363,15 +363,15 @@ describe('the text', () => {
       if (ms > 0 && waits.push(ms) === abortAfter) abort.abort();
     };
     const options = { demo: 'basic', json, fast: isFast, lanes: ['p1', 'a1'], wait };
-    const teller = new TerminalTeller(io as never, options);
+    const narrator = new TerminalNarrator(io as never, options);
     const words = (en: string) => ({ en, zh: '中文' });
-    teller.title(words('A title'));
-    teller.scene(words('A scene with many words. '.repeat(9).trim()));
-    teller.say(words('what happens '.repeat(12).trim()));
-    teller.claim(words('a claim '.repeat(20).trim()), claims.verdict(true, 'evidence '.repeat(20).trim()));
-    teller.claim(words('another'), claims.verdict(false, 'not so'));
-    teller.end(2, 1_234, 'demo-basic-1', true);
-    await teller.printed();
+    narrator.title(words('A title'));
+    narrator.scene(words('A scene with many words. '.repeat(9).trim()));
+    narrator.say(words('what happens '.repeat(12).trim()));
+    narrator.claim(words('a claim '.repeat(20).trim()), claims.verdict(true, 'evidence '.repeat(20).trim()));
+    narrator.claim(words('another'), claims.verdict(false, 'not so'));
+    narrator.end(2, 1_234, 'demo-basic-1', true);
+    await narrator.printed();
     return { lines, waits };
   };
 

@@ -486,7 +486,7 @@ describe('a screen', () => {
   const member = (role: 'proposer' | 'acceptor' | 'learner', id: number): Sample['members'][number] => ({
     place: { role, id, address: `${role}:${id}`, listening: true },
     id,
-    said: `down: ${'very '.repeat(40)}`,
+    response: `down: ${'very '.repeat(40)}`,
   });
   const members = [
     ...[1, 2, 3].map((id) => member('proposer', id)),
@@ -532,7 +532,7 @@ describe('a screen', () => {
 
   test('does not call a member down that was only not asked', () => {
     const place = { role: 'learner', id: 2, address: 'a:1', listening: false } as const;
-    const members = [{ place, id: 2, said: 'learner 1 hears it', absent: 'not asked' } as const];
+    const members = [{ place, id: 2, response: 'learner 1 hears it', absent: 'not asked' } as const];
     const view = viewOf(undefined, { at: 0, members, notFound: new Map() });
     expect(screenOf(view, 0, { columns: 80, rows: 24, live: false })).toContain(
       '2        not asked learner 1 hears it',
@@ -543,7 +543,7 @@ describe('a screen', () => {
     const place = { role: 'acceptor', id: 1, address: 'a:1', listening: false } as const;
     const view = viewOf(undefined, {
       at: 0,
-      members: [{ place, id: 1, said: 'nothing listens' }],
+      members: [{ place, id: 1, response: 'nothing listens' }],
       notFound: new Map(),
     });
     const shown = (color: boolean): string => screenOf(view, 0, { columns: 80, rows: 24, live: false, color }).join();
@@ -558,7 +558,7 @@ describe('a screen', () => {
       const status = { process, speaks: true, silentBecause: '', queues: [], links: [], zones: [], activity };
       return {
         at: now,
-        members: [{ ...member('acceptor', 1), said: { role: 'acceptor', status, logs: [] } as never }],
+        members: [{ ...member('acceptor', 1), response: { role: 'acceptor', status, logs: [] } as never }],
       };
     };
     const rate = (before: Sample, now: Sample): unknown => viewOf(before, now).acceptors[0]!.perSecond['votes'];

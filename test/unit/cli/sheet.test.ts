@@ -70,25 +70,25 @@ test('the first line of logs names a log that is stopped', () => {
 
 test('a stopped log that is not among the rows is named too', () => {
   const learner = (...logs: string[]) =>
-    ({ said: { role: 'learner', status: { stopped: logs.map((log) => ({ log })) } } }) as unknown as Member;
+    ({ response: { role: 'learner', status: { stopped: logs.map((log) => ({ log })) } } }) as unknown as Member;
   const rows = [{ log: 'a' }] as LogRow[];
   expect(stoppedUnseen(rows, [learner('a'), learner()])).toBeUndefined();
   expect(stoppedUnseen(rows, [learner('a', 'z'), learner('z')])).toMatch(/^STOPPED: z, not shown here; see --all/);
 });
 
 test('a learner that answers and has nothing of a log has applied 0; one that is silent is left out', () => {
-  const learner = (id: number, logs: object[]) => ({ id, said: { role: 'learner', logs } });
+  const learner = (id: number, logs: object[]) => ({ id, response: { role: 'learner', logs } });
   const log = { log: 'orders', applied: 21, seen: 21, stopped: '', waitsFor: '' };
-  const members = [learner(1, [log]), learner(2, []), { id: 3, said: 'no answer' }];
+  const members = [learner(1, [log]), learner(2, []), { id: 3, response: 'no answer' }];
   expect(logRows(members as never)[0]?.applied).toEqual({ 1: 21, 2: 0 });
 });
 
 test('a log has no known floor unless an acceptor answers that takes part', () => {
   const log = { log: 'orders', applied: 21, seen: 21, stopped: '', waitsFor: '' };
-  const floorWith = (said: unknown): unknown =>
+  const floorWith = (response: unknown): unknown =>
     logRows([
-      { id: 1, said: { role: 'learner', logs: [log] } },
-      { id: 1, said },
+      { id: 1, response: { role: 'learner', logs: [log] } },
+      { id: 1, response },
     ] as never)[0]?.floor;
   const acceptor = (speaks: boolean): unknown => ({ role: 'acceptor', status: { speaks }, logs: [] });
   expect(['no answer', acceptor(false), acceptor(true)].map(floorWith)).toEqual([null, null, 0]);
@@ -96,10 +96,13 @@ test('a log has no known floor unless an acceptor answers that takes part', () =
 
 test('learners alone tell neither the watermark nor the leader of a log', () => {
   const log = { log: 'orders', applied: 21, seen: 21, stopped: '', waitsFor: '' };
-  const learner = { id: 1, said: { role: 'learner', logs: [log] } };
+  const learner = { id: 1, response: { role: 'learner', logs: [log] } };
   const alone = logRows([learner] as never);
   expect([alone[0]?.watermark, logsSummary(alone)]).toEqual([null, expect.stringContaining('leaders unknown')]);
-  const both = logRows([learner, { id: 1, said: { role: 'acceptor', status: { speaks: true }, logs: [] } }] as never);
+  const both = logRows([
+    learner,
+    { id: 1, response: { role: 'acceptor', status: { speaks: true }, logs: [] } },
+  ] as never);
   expect([both[0]?.watermark, logsSummary(both)]).toEqual([0, expect.stringContaining('0 with a leader')]);
 });
 

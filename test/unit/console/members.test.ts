@@ -100,7 +100,7 @@ function lookAt(...members: Member[]): Survey {
 function learner(id: number, applied: Record<string, number>): Member {
   const logs = Object.entries(applied).map(([log, slots]) => ({ ...LearnerLog.decode(NOTHING), log, applied: slots }));
   const place = { role: 'learner', id, address: '', listening: true } as const;
-  return { place, id, said: { role: 'learner', status: LearnerServiceStatusResponse.decode(NOTHING), logs } };
+  return { place, id, response: { role: 'learner', status: LearnerServiceStatusResponse.decode(NOTHING), logs } };
 }
 
 test('a learner lags as in the overview, also in a log that it has never heard of', () => {
@@ -122,12 +122,12 @@ function acceptor(id: number, hasRoom: boolean, quorumSetting = 'majority', sync
   return {
     place: { role: 'acceptor', id, address: '', listening: true },
     id,
-    said: { role: 'acceptor', status, logs: [] },
+    response: { role: 'acceptor', status, logs: [] },
   };
 }
 
 test('a full journal shows in its row and in the quorums, and members that differ in their quorums give none', () => {
-  const look = lookAt(acceptor(1, true), acceptor(2, false), { ...acceptor(3, true), said: 'down' });
+  const look = lookAt(acceptor(1, true), acceptor(2, false), { ...acceptor(3, true), response: 'down' });
   const { members, remarks, verdict } = buildMembersView(look);
   expect(members.map(({ journal }) => journal?.health)).toEqual(['warn', 'bad', undefined]);
   expect(remarks.map(({ text }) => text.en)).toEqual([expect.stringMatching(/^Acceptor 1 has a nearly full journal/)]);
@@ -139,7 +139,7 @@ test('a full journal shows in its row and in the quorums, and members that diffe
 test('states and problems are those of the overview, and a slow disk shows its sync time', () => {
   const look = lookAt(acceptor(1, true), acceptor(2, true, 'majority', 300_000), {
     ...acceptor(3, true),
-    said: 'down',
+    response: 'down',
   });
   const { members, problems } = buildMembersView(look);
   expect(members.map(({ state }) => state.health)).toEqual(['good', 'warn', 'bad']);
@@ -152,12 +152,12 @@ test.each([
   ['a member that refuses the console is not called unreachable', true, 'acceptor 3 denies access'],
   ['one that fails otherwise is (control)', false, 'acceptor 3 does not answer'],
 ])('%s', (_, deniesCaller, title) => {
-  const look = lookAt(acceptor(1, true), acceptor(2, true), { ...acceptor(3, true), said: 'why', deniesCaller });
+  const look = lookAt(acceptor(1, true), acceptor(2, true), { ...acceptor(3, true), response: 'why', deniesCaller });
   expect(buildMembersView(look).problems.shown.map((problem) => problem.title.en)).toEqual([title]);
 });
 
 test('a member has its problem on its own page, however many others come before it', () => {
-  const down = [1, 2, 3, 4, 5, 6].map((id) => ({ ...learner(id, {}), said: 'down' }));
+  const down = [1, 2, 3, 4, 5, 6].map((id) => ({ ...learner(id, {}), response: 'down' }));
   const look = lookAt(...down, acceptor(1, true), acceptor(2, false), acceptor(3, true));
   expect(findMemberDetail(look, 'acceptor-2')?.problems).toHaveLength(1);
   expect(standingOf(look)).toMatchObject({ out: [], full: [2] });
@@ -176,7 +176,7 @@ function proposer(id: number, ...led: string[]): Member {
   return {
     place: { role: 'proposer', id, address: '', listening: true },
     id,
-    said: { role: 'proposer', status, logs },
+    response: { role: 'proposer', status, logs },
   };
 }
 
@@ -257,7 +257,7 @@ test('the preview of a move says that a log has no leader only if all proposers 
     return [...changes, ...risks.map(({ text }) => text)].map(({ en }) => en).join(' ');
   };
   expect(wordsWith(proposer(2))).toContain('The log has no leader.');
-  const silent = wordsWith({ ...proposer(2), said: 'timed out' });
+  const silent = wordsWith({ ...proposer(2), response: 'timed out' });
   expect(silent).not.toContain('The log has no leader.');
   expect(silent).toContain('Proposer 2 does not answer, and may be the leader.');
 });
@@ -272,7 +272,7 @@ test('the preview of a move is red while no learner answers', () => {
     moveOf(lookAt(proposer(1, 'a'), proposer(2), one), { log: 'a', to: 2 }).risks.some(
       ({ health, text }) => health === 'bad' && text.en.includes('no learner'),
     );
-  expect([learner(1, { a: 4 }), { ...learner(1, {}), said: 'down' }].map(isRed)).toEqual([false, true]);
+  expect([learner(1, { a: 4 }), { ...learner(1, {}), response: 'down' }].map(isRed)).toEqual([false, true]);
 });
 
 test('a certificate warns in its last 14 days', () => {
@@ -331,8 +331,8 @@ test.each([
 test('a learner does not lag in a store of another group', () => {
   const log = 'synod.machine.store.2';
   const other = learner(2, {});
-  const { said } = other;
-  if (typeof said !== 'string' && said.role === 'learner') said.status.group = 'blue';
+  const { response } = other;
+  if (typeof response !== 'string' && response.role === 'learner') response.status.group = 'blue';
   const { members } = buildMembersView(lookAt(learner(1, { [log]: 9 }), other, learner(3, {})));
   expect(members.map(({ lag }) => lag?.slots)).toEqual([0, 0, 9]);
 });

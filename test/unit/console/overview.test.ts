@@ -12,9 +12,9 @@ import { withConfigured } from '../../../shared/ops/configured.ts';
 import { cutOffAmong } from '../../../shared/ops/configuration/examine.ts';
 import { Endpoints, findEndpoints } from '../../../shared/ops/endpoints.ts';
 import type { RoleName } from '../../../shared/ops/endpoints.ts';
-import { askPlace } from '../../../shared/ops/gather.ts';
+import { pollMember } from '../../../shared/ops/gather.ts';
 import { ON_WIRE } from '../../../shared/ops/member.ts';
-import type { Member, Said } from '../../../shared/ops/member.ts';
+import type { Member, MemberResponse } from '../../../shared/ops/member.ts';
 import { readLine } from '../../../shared/ops/trace/recording.ts';
 import { areLearnersPartitioned } from '../../../shared/ops/diagnosis/links.ts';
 import { diagnose } from '../../../shared/ops/diagnosis/diagnose.ts';
@@ -54,7 +54,7 @@ function cluster(world: World): Member[] {
   return NAMES.map((name) => {
     const { role, id } = who(name);
     const place = { role, id, address: name, listening: true };
-    if (pending?.test(name)) return { place, id, said: 'no answer yet', absent: 'not asked', isPending: true };
+    if (pending?.test(name)) return { place, id, response: 'no answer yet', absent: 'not asked', isPending: true };
     const links = NAMES.filter((other) => other !== name && !/^(l.p|a.a)/.test(name + other)).map((other) => ({
       role: ON_WIRE[who(other).role],
       id: who(other).id,
@@ -89,7 +89,7 @@ function cluster(world: World): Member[] {
     if (name in applied) logs.push({ log: 'orders', applied: applied[name], seen: 0, waitsFor: '', stopped: '' });
     if (name === 'p1' && world.claim !== undefined)
       logs.push({ log: 'orders', watermark: 4, inFlight: 0, queued: 0, stopped: '', ...world.claim });
-    return { place, id, said: { role, status, logs } as unknown as Said };
+    return { place, id, response: { role, status, logs } as unknown as MemberResponse };
   });
 }
 
@@ -283,14 +283,14 @@ test("a member's row has the name that outlasts its pod, which a change of accep
     lasting: 'acceptor-4.synod:7101',
     listening: true,
   } as const;
-  const row = rowOf({ place, id: 4, said: 'down' }, new Live().look([], new Map(), START_MS));
+  const row = rowOf({ place, id: 4, response: 'down' }, new Live().look([], new Map(), START_MS));
   expect(row.lasting).toBe('acceptor-4.synod:7101');
 });
 
 test('the verdict is not green if it holds only on a condition', () => {
-  const said = (members: Member[]) => new Live().look(members, new Map(), START_MS).overview.verdict;
-  expect(said(cluster({})).health).toBe('good');
-  const { health, why } = said(cluster({}).filter(({ place }) => place.role !== 'proposer'));
+  const response = (members: Member[]) => new Live().look(members, new Map(), START_MS).overview.verdict;
+  expect(response(cluster({})).health).toBe('good');
+  const { health, why } = response(cluster({}).filter(({ place }) => place.role !== 'proposer'));
   expect([health, why.en]).toEqual(['warn', expect.stringContaining('No proposer was asked')]);
 });
 
@@ -334,10 +334,10 @@ test('an acceptor that tells its status and no logs answers', async () => {
   });
   const place = { role: 'acceptor', id: 1, address: `127.0.0.1:${port}`, listening: true } as const;
   const reach = { endpoints: new Endpoints([place], 'a test'), timeoutMs: 240_000 };
-  const ask = (role: RoleName): Promise<Member> => askPlace({ ...place, role }, { all: true, logsMax: 10 }, reach);
+  const ask = (role: RoleName): Promise<Member> => pollMember({ ...place, role }, { all: true, logsMax: 10 }, reach);
   const [acceptor, learner] = [await ask('acceptor'), await ask('learner')];
   server.forceShutdown();
-  expect(acceptor.said).toMatchObject({ status: { speaks: true }, logs: [] });
+  expect(acceptor.response).toMatchObject({ status: { speaks: true }, logs: [] });
   expect(learner.isOther).toBe(true);
 });
 
@@ -365,11 +365,11 @@ test('a new leader is shown with the one before; one without a quorum, or withou
   const live = new Live();
   const lineWith = (leader: number, world: World = {}): unknown => {
     const members = cluster(world).map((member) => {
-      if (member.place.address !== `p${leader}` || typeof member.said === 'string') return member;
+      if (member.place.address !== `p${leader}` || typeof member.response === 'string') return member;
       const logs = [
         { log: 'orders', leading: Leading.LEADING_LEADS, watermark: 0, inFlight: 0, queued: 0, stopped: '' },
       ];
-      return { ...member, said: { ...member.said, logs } as unknown as Said };
+      return { ...member, response: { ...member.response, logs } as unknown as MemberResponse };
     });
     return live.look(members, new Map(), START_MS).overview.logs.shown[0];
   };
@@ -436,7 +436,7 @@ test('those that are not ready for lack of silent acceptors are not blamed', () 
 
 test('something silent at the port of a further acceptor does not count in the quorum', () => {
   const place = { role: 'acceptor', id: 4, address: 'a4', listening: true } as const;
-  const members = withConfigured([...cluster({}), { place, id: 4, said: 'timed out' }], {
+  const members = withConfigured([...cluster({}), { place, id: 4, response: 'timed out' }], {
     roles: ['acceptor'],
     source: '',
   });
@@ -469,8 +469,8 @@ test('a member that hangs holds up no look, and is asked only once', async () =>
     timeoutMs: 1,
   };
   await asker.gather(reach);
-  const silent = (await asker.gather(reach)).filter(({ said }) => typeof said === 'string');
-  expect(silent).toMatchObject([{ id: 2, said: 'no answer yet' }]);
+  const silent = (await asker.gather(reach)).filter(({ response }) => typeof response === 'string');
+  expect(silent).toMatchObject([{ id: 2, response: 'no answer yet' }]);
   expect(asked.filter((name) => name.startsWith('a'))).toEqual(['a1', 'a2', 'a3', 'a1', 'a3']);
 });
 

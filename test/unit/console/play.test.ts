@@ -16,9 +16,9 @@ import { faults } from '../../../shared/client/faults.ts';
 import type { Fault } from '../../../shared/client/faults.ts';
 import { ClientError } from '../../../shared/client/index.ts';
 import { Stage } from '../../../shared/ops/demo/stage.ts';
-import type { Teller } from '../../../shared/ops/demo/teller.ts';
+import type { Narrator } from '../../../shared/ops/demo/teller.ts';
 import { parseEndpoints } from '../../../shared/ops/endpoints.ts';
-import type { Member, Said } from '../../../shared/ops/member.ts';
+import type { Member, MemberResponse } from '../../../shared/ops/member.ts';
 import { verbatim } from '../../../shared/ops/language.ts';
 
 const acceptor = (id: number) => ({ role: 'acceptor', id }) as const;
@@ -90,8 +90,8 @@ describe('the first task', () => {
   });
 
   test('does not blame the time to notice once the overview knows why the log is stuck', () => {
-    const { health, text: said } = outcomeOf(STUCK, { ...seats([3]), obstacle: verbatim('no leader') });
-    expect([health, said.en]).toEqual(['bad', expect.stringContaining('stuck: no leader')]);
+    const { health, text: response } = outcomeOf(STUCK, { ...seats([3]), obstacle: verbatim('no leader') });
+    expect([health, response.en]).toEqual(['bad', expect.stringContaining('stuck: no leader')]);
   });
 
   test('blames the lack of a quorum, not that of a leader, when two of three acceptors are cut off', () => {
@@ -140,11 +140,11 @@ describe('healing', () => {
       .mockImplementation((address) => answer(address, { faults: [], messagesDropped: 0, messagesDelayed: 0 }));
     const heal = jest.spyOn(faults, 'heal').mockImplementation((address) => answer<Fault[]>(address, []));
     const context = { reach: () => Promise.resolve(reach), callTimeoutMs: 1, processes } as unknown as ConsoleContext;
-    const said = { role: 'acceptor', status: { speaks: true, links: [] }, logs: [] } as unknown as Said;
+    const response = { role: 'acceptor', status: { speaks: true, links: [] }, logs: [] } as unknown as MemberResponse;
     const injector = new FaultInjector(context, async (place) => ({
       place,
       id: place.id,
-      said: await answer(place.address, said).catch(() => 'silent'),
+      response: await answer(place.address, response).catch(() => 'silent'),
       ...(place.id === 1 && first.marks),
     }));
     return { first, heal, injector };
@@ -189,7 +189,7 @@ describe('healing', () => {
 
   test('is refused with the words of a member that refuses the console', async () => {
     const { first, injector } = played();
-    first.marks = { said: 'this caller may not read', deniesCaller: true };
+    first.marks = { response: 'this caller may not read', deniesCaller: true };
     await expect(injector.inject(ISOLATE)).rejects.toThrow('this caller may not read');
   });
 
@@ -230,8 +230,8 @@ describe('healing', () => {
   ])('at the end of a tour is reported as it went (%s)', async (error, words) => {
     const { first } = played();
     const { signal } = new AbortController();
-    const teller = () => ({}) as Teller;
-    const stage = new Stage(reach, { demo: 'x', teller, signal, drawn: ['acceptor'], omitted: [], kill: undefined });
+    const narrator = () => ({}) as Narrator;
+    const stage = new Stage(reach, { demo: 'x', narrator, signal, drawn: ['acceptor'], omitted: [], kill: undefined });
     await stage.cut(['a1'], ['a2']);
     first.error = error;
     await stage.close();

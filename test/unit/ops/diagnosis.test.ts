@@ -7,8 +7,8 @@ import { prospectOfStandbys } from '../../../services/cli/commands/standbys.ts';
 import { namedInStatus } from '../../../services/learner/grpc/status.ts';
 import { withConfigured } from '../../../shared/ops/configured.ts';
 import { gather } from '../../../shared/ops/gather.ts';
-import type { Member, Said } from '../../../shared/ops/gather.ts';
-import { marked } from '../../../shared/ops/later.ts';
+import type { Member, MemberResponse } from '../../../shared/ops/gather.ts';
+import { markStandby } from '../../../shared/ops/later.ts';
 import { NoAnswer } from '../../../shared/host/discovery/directory.ts';
 import { Endpoints, findEndpoints } from '../../../shared/ops/endpoints.ts';
 import type { Place, RoleName } from '../../../shared/ops/endpoints.ts';
@@ -105,7 +105,7 @@ function cluster({
     .filter(({ name }) => !unnamed.includes(name))
     .map((each): Member => {
       const place = { role: each.role, id: each.id, address: address(each), listening: true };
-      if (down.includes(each.name)) return { place, id: each.id, said: 'nobody answers' };
+      if (down.includes(each.name)) return { place, id: each.id, response: 'nobody answers' };
       const links = all
         .filter((other) => other !== each && (each.role === 'proposer' || other.role !== 'proposer'))
         .map((other) => ({
@@ -137,7 +137,7 @@ function cluster({
       return {
         place,
         id: each.id,
-        said: {
+        response: {
           role: each.role,
           status: {
             process,
@@ -165,7 +165,7 @@ function cluster({
             stopped: (stopped[each.name] ?? []).map((log) => ({ log, reason: 'damaged' })),
           },
           logs: [],
-        } as unknown as Said,
+        } as unknown as MemberResponse,
       };
     });
   return withConfigured(asked, { roles: ['acceptor', 'proposer', 'learner'], source: '--endpoints' });
@@ -493,10 +493,10 @@ describe('the first line of status', () => {
     [['a2', 'a3'], '2, 3', ['unreachable a2', 'unreachable a3', 'disk-empty a1']],
   ])('tells acceptors with empty disks from unreachable ones: %j are down', (down, others, codes) => {
     const members = cluster({ down }).map((member): Member => {
-      const { said } = member;
-      if (typeof said === 'string' || said.role !== 'acceptor') return member;
-      const status = { ...said.status, speaks: false, refusal: others === '' ? 'all-disks-empty' : 'empty-disk' };
-      return { ...member, said: { ...said, status } };
+      const { response } = member;
+      if (typeof response === 'string' || response.role !== 'acceptor') return member;
+      const status = { ...response.status, speaks: false, refusal: others === '' ? 'all-disks-empty' : 'empty-disk' };
+      return { ...member, response: { ...response, status } };
     });
     expect(codesOf(members)).toEqual(['no-quorum', ...codes]);
   });
@@ -506,11 +506,11 @@ describe('the first line of status', () => {
       codesOf(
         cluster(world).map((member): Member => {
           if (member.place.address !== 'acceptor-3:7000') return member;
-          const said = member.said as Said;
+          const response = member.response as MemberResponse;
           return {
             ...member,
             standby: 'lost',
-            said: { ...said, status: { ...said.status, refusal: 'lost-disk' } } as Said,
+            response: { ...response, status: { ...response.status, refusal: 'lost-disk' } } as MemberResponse,
           };
         }),
       );
@@ -524,12 +524,12 @@ describe('the first line of status', () => {
   ])('%s', (_, address, trouble, rows) => {
     const members = [memberOf(1), memberOf(2), { ...memberOf(3, 33), address, isPinned: true }];
     const later = successorOf(firstOf(), { ...firstOf(), members });
-    const asked = cluster({}).flatMap(({ place, id, said }) => {
+    const asked = cluster({}).flatMap(({ place, id, response }) => {
       if (place.role !== 'acceptor') return [];
       const third = { acceptor: 3, disk: diskOf(3) };
       const refusal = standbyRefusal(third, [later]);
       const status = {
-        ...(said as Said).status,
+        ...(response as MemberResponse).status,
         links: [],
         introduction: { disk: Buffer.from(diskOf(id), 'hex') },
         process: { notReady: [], failedChecks: [], configuration: writeConfiguration(later) },
@@ -537,7 +537,10 @@ describe('the first line of status', () => {
         silentBecause: id === 3 ? explain(third, refusal) : '',
         refusal: id === 3 ? refusal.kind : undefined,
       };
-      return marked({ place, id, said: { role: 'acceptor', status, logs: [] } as unknown as Said }, later);
+      return markStandby(
+        { place, id, response: { role: 'acceptor', status, logs: [] } as unknown as MemberResponse },
+        later,
+      );
     });
     const all = withConfigured(asked, { roles: ['acceptor'], source: '--endpoints' });
     expect(codesOf(all)).toContain(trouble);
@@ -552,12 +555,16 @@ describe('the first line of status', () => {
     const acceptors = cluster({}).filter(({ place }) => place.role === 'acceptor');
     const ask = (place: Place): Promise<Member> => {
       const status = {
-        ...(acceptors[place.id - 1]!.said as Said).status,
+        ...(acceptors[place.id - 1]!.response as MemberResponse).status,
         links: [],
         introduction: { disk: Buffer.from(diskOf(place.id), 'hex') },
         process: { notReady: [], failedChecks: [], configuration: writeConfiguration(later) },
       };
-      return Promise.resolve({ place, id: place.id, said: { role: 'acceptor', status, logs: [] } as unknown as Said });
+      return Promise.resolve({
+        place,
+        id: place.id,
+        response: { role: 'acceptor', status, logs: [] } as unknown as MemberResponse,
+      });
     };
     const endpoints = new Endpoints(
       acceptors.map(({ place }) => place),
@@ -577,7 +584,11 @@ describe('the first line of status', () => {
         // Acceptor 3 is not among the endpoints, so it is asked later.
         process: { notReady: [], failedChecks: [], configuration: writeConfiguration(place.id === 3 ? after : before) },
       };
-      return Promise.resolve({ place, id: place.id, said: { role: 'acceptor', status, logs: [] } as unknown as Said });
+      return Promise.resolve({
+        place,
+        id: place.id,
+        response: { role: 'acceptor', status, logs: [] } as unknown as MemberResponse,
+      });
     };
     const places = [1, 2, 4].map((id): Place => ({ role: 'acceptor', id, address: `ip-${id}:1`, listening: true }));
     const all = await gather(
@@ -598,7 +609,7 @@ describe('members that others are configured with', () => {
   const states = (members: readonly Member[]): string[] =>
     members
       .filter(({ place }) => place.role === 'acceptor')
-      .map(({ id, said, absent }) => `${id} ${absent ?? (typeof said === 'string' ? 'down' : 'answers')}`);
+      .map(({ id, response, absent }) => `${id} ${absent ?? (typeof response === 'string' ? 'down' : 'answers')}`);
 
   test('have a row where no address leads to them, and count as unreachable', () => {
     const members = cluster({ unnamed: ['a2'], down: ['a2', 'a3'] });
@@ -624,9 +635,9 @@ describe('members that others are configured with', () => {
       listening: true,
       ...(lasting && { lasting }),
     } as const;
-    const all = withConfigured([{ place, id: 2, said: 'down' }, ...members], { roles: ['acceptor'], source: '' });
-    const rows = all.flatMap(({ place: { role }, id, said, standby }) =>
-      role === 'acceptor' ? `${id} ${standby ? 'stray' : typeof said === 'string' ? 'down' : 'ok'}` : [],
+    const all = withConfigured([{ place, id: 2, response: 'down' }, ...members], { roles: ['acceptor'], source: '' });
+    const rows = all.flatMap(({ place: { role }, id, response, standby }) =>
+      role === 'acceptor' ? `${id} ${standby ? 'stray' : typeof response === 'string' ? 'down' : 'ok'}` : [],
     );
     expect(rows.sort()).toEqual(expected);
   });
@@ -634,7 +645,7 @@ describe('members that others are configured with', () => {
   test('a port that was only guessed has no row where nobody is configured there', () => {
     const members = cluster({});
     const place = { role: 'acceptor', id: 4, address: '127.0.0.1:7104', listening: false } as const;
-    const guessed: Member = { place, id: 4, said: 'down: nothing listens there' };
+    const guessed: Member = { place, id: 4, response: 'down: nothing listens there' };
     const roles = ['acceptor', 'proposer', 'learner'] as const;
     expect(states(withConfigured([...members, guessed], { roles, source: '' }))).toHaveLength(3);
     // Control: where nobody answers, it may belong to somebody.
@@ -649,11 +660,11 @@ test.each([
 ])('two %ss with one id are named, and one that answers at two addresses is not', (role, identity) => {
   const members = cluster({});
   const first = members.find(({ place }) => place.role === role)!;
-  const said = first.said as Said;
+  const response = first.response as MemberResponse;
   const at = (address: string, byte: number): Member => ({
     ...first,
     place: { ...first.place, address },
-    said: { ...said, status: { ...said.status, ...identity(byte) } } as unknown as Said,
+    response: { ...response, status: { ...response.status, ...identity(byte) } } as unknown as MemberResponse,
   });
   const others = members.filter((member) => member !== first);
   const twice = diagnose({ members: [...others, at('a:1', 1), at('b:1', 2)] });
@@ -694,9 +705,9 @@ test.each(['proposer', 'learner'] as const)(
 
 test('members of two clusters are not taken for one', () => {
   const members = cluster({}).map((member) => {
-    const said = member.said as Said;
+    const response = member.response as MemberResponse;
     const header = { cluster: member.place.role === 'learner' ? 'b' : 'a' };
-    return { ...member, said: { ...said, status: { ...said.status, header } } as Said };
+    return { ...member, response: { ...response, status: { ...response.status, header } } as MemberResponse };
   });
   expect(diagnose({ members })).toMatchObject({
     canDecide: null,
@@ -721,10 +732,10 @@ describe('a member that does not answer', () => {
   ])('has not lost its disk just because a standby with its id runs at another address: %j', (world, codes) => {
     const members = cluster(world).filter(({ absent }) => absent === undefined);
     const place = { role: 'acceptor', id: 4, address: 'elsewhere:7000', listening: true } as const;
-    const sound = members[0]!.said as Said;
+    const sound = members[0]!.response as MemberResponse;
     const status = { ...sound.status, speaks: false, refusal: 'lost-disk' };
     const all = withConfigured(
-      [...members, { place, id: 3, said: { ...sound, status } as Said, standby: 'lost' }],
+      [...members, { place, id: 3, response: { ...sound, status } as MemberResponse, standby: 'lost' }],
       ALL,
     );
     expect(all.find((each) => each.place.address === 'acceptor-3:7000')?.standby).toBeUndefined();
@@ -735,9 +746,9 @@ describe('a member that does not answer', () => {
     [1, 'not asked'],
     [60_000, 'missing'],
   ])('and was last heard %i ms ago, on connections that stand, is %s', (heardMsAgo, absent) => {
-    const members = cluster({ unnamed: ['l2'] }).filter(({ said }) => typeof said !== 'string');
-    for (const { said } of members) {
-      const { status } = said as Said;
+    const members = cluster({ unnamed: ['l2'] }).filter(({ response }) => typeof response !== 'string');
+    for (const { response } of members) {
+      const { status } = response as MemberResponse;
       Object.assign(status, {
         logs: 1,
         unappliedLogs: 0,
@@ -763,7 +774,7 @@ test.each([
   [false, 'NO PROPOSER'],
 ])('the only proposer that is named is down; an acceptor hears another: %s', (connected, code) => {
   const members = cluster({ unnamed: ['p2'], down: ['p1'] });
-  const { links } = (members[0]!.said as Said).status;
+  const { links } = (members[0]!.response as MemberResponse).status;
   links.push({ ...links[0]!, role: ROLE_NUMBERS.proposer, id: 2, connected });
   expect(summaryOf(diagnose({ members })).code).toBe(code);
 });
@@ -807,11 +818,11 @@ describe('the backup', () => {
     ['it has got over the loss of a file', true, [{ missing: '1.snapshot is missing' }], []],
   ])('is in the first line only if it does not work: %s', (_, isExpected, reports, codes) => {
     const members = cluster({});
-    for (const { id, said } of members) {
-      if (typeof said === 'string' || said.role !== 'learner') continue;
+    for (const { id, response } of members) {
+      if (typeof response === 'string' || response.role !== 'learner') continue;
       const report = reports[id - 1];
-      said.status.backupExpected = isExpected;
-      said.status.backup = report && { ...sound, ...report };
+      response.status.backupExpected = isExpected;
+      response.status.backup = report && { ...sound, ...report };
     }
     expect(codesOf(members)).toEqual(['ok', ...codes]);
   });

@@ -2,7 +2,7 @@
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import { keyOf } from '../../api/overview.ts';
-import type { Hearing, Overview, Who } from '../../api/overview.ts';
+import type { LinkState, Overview, Who } from '../../api/overview.ts';
 import type { Health } from '../../api/protocol.ts';
 import { t } from '../language.ts';
 import { Scroll } from '../parts/card.tsx';
@@ -17,7 +17,7 @@ interface MatrixProps {
   readonly isCut?: ((from: Who, to: Who) => boolean) | undefined;
 }
 
-const HEALTHS: Readonly<Record<Hearing['state'], Health>> = {
+const HEALTHS: Readonly<Record<LinkState['state'], Health>> = {
   heard: 'good',
   slow: 'warn',
   unheard: 'bad',
@@ -28,7 +28,7 @@ function nameOf({ role, id }: Who): string {
   return `${roleName(role)} ${id}`;
 }
 
-function wordsOf({ from, to, state, roundTripMs }: Hearing): string {
+function wordsOf({ from, to, state, roundTripMs }: LinkState): string {
   const [speaker, hearer] = [nameOf(from), nameOf(to)];
   const words = {
     heard: t('{hearer} hears {speaker}', { hearer, speaker }),
@@ -62,12 +62,12 @@ function moveFocus(event: KeyboardEvent): void {
   }
 }
 
-function pairOf({ from, to }: Pick<Hearing, 'from' | 'to'>): string {
+function pairOf({ from, to }: Pick<LinkState, 'from' | 'to'>): string {
   return `${keyOf(from)} ${keyOf(to)}`;
 }
 
 interface CellProps extends Omit<MatrixProps, 'overview'> {
-  readonly hearing: Hearing;
+  readonly hearing: LinkState;
   /** True for the single cell at which the Tab key stops. */
   readonly isStop: boolean;
   readonly onFocus: () => void;

@@ -3,7 +3,7 @@ import { SynodError } from '../../../../shared/base/errors.ts';
 import { diagnose } from '../../../../shared/ops/diagnosis/diagnose.ts';
 import type { Diagnosis } from '../../../../shared/ops/diagnosis/diagnose.ts';
 import { gather } from '../../../../shared/ops/gather.ts';
-import { laterOf } from '../../../../shared/ops/later.ts';
+import { findLatestConfiguration } from '../../../../shared/ops/later.ts';
 import type { Member } from '../../../../shared/ops/member.ts';
 import type { Reach } from '../../../../shared/ops/reach.ts';
 import { askToLead } from '../../../../shared/ops/reach.ts';
@@ -41,8 +41,8 @@ export function moveOf(look: ClusterPoll, { log, to }: MoveRequest): MovePreview
   if (target === undefined) throw new SynodError('NOT_FOUND', `there is no proposer ${to}`);
   const from = known.leader ?? 0;
   if (from === to) throw new SynodError('ALREADY_EXISTS', `proposer ${to} leads this log already`);
-  const unreachable = members.flatMap(({ place, id, said }) =>
-    place.role === 'proposer' && typeof said === 'string' ? id : [],
+  const unreachable = members.flatMap(({ place, id, response }) =>
+    place.role === 'proposer' && typeof response === 'string' ? id : [],
   );
   const mayLead = from === 0 ? unreachable : [];
   return {
@@ -53,13 +53,13 @@ export function moveOf(look: ClusterPoll, { log, to }: MoveRequest): MovePreview
     ],
     risks: [...learnerRisks(diagnosis, to), ...risksOf(target, mayLead, look)],
     command: `synodctl leader move ${log.startsWith('-') ? '-- ' : ''}${shellName(log)} ${to}`,
-    previewed: { from, number: laterOf(members)?.number ?? 1 },
+    previewed: { from, number: findLatestConfiguration(members)?.number ?? 1 },
   };
 }
 
 function learnerRisks({ members, voters }: Diagnosis, to: number): Assessment[] {
   const learners = members.filter(({ place, absent }) => place.role === 'learner' && absent !== 'not asked');
-  const areUnreachable = learners.length > 0 && learners.every(({ said }) => typeof said === 'string');
+  const areUnreachable = learners.length > 0 && learners.every(({ response }) => typeof response === 'string');
   if (!areUnreachable && !voters.proposers.some(({ id, lacksLearner }) => id === to && lacksLearner)) return [];
   return [
     verdict(

@@ -1,6 +1,6 @@
 /** Builds the table row and the detail page of each member. */
 import { shortened } from '../../../../shared/base/errors.ts';
-import type { Member, Said } from '../../../../shared/ops/member.ts';
+import type { Member, MemberResponse } from '../../../../shared/ops/member.ts';
 import { isSame, linksTo } from '../../../../shared/ops/member.ts';
 import type { Diagnosis } from '../../../../shared/ops/diagnosis/diagnose.ts';
 import { whyNotReady } from '../../../../shared/ops/diagnosis/members.ts';
@@ -19,21 +19,21 @@ const NOTES_MAX = 8;
 const LISTED_MAX = 64;
 
 export function rowOf(member: Member, look: ClusterPoll, certificate?: Certificate): MemberRow {
-  const { place, id, said, standby } = member;
+  const { place, id, response, standby } = member;
   const { role, address, lasting } = place;
   const own = { name: `${role}-${id}`, role, id, address, lasting, standby, state: stateOf(member, look) };
-  if (typeof said === 'string')
-    return { ...own, notes: member.isPending === true ? [] : [shortened(said)], faults: [] };
-  const { process, logs } = said.status;
-  const facts = factsOf(said, own, look.diagnosis);
-  const [queue] = queuesOf(said)
+  if (typeof response === 'string')
+    return { ...own, notes: member.isPending === true ? [] : [shortened(response)], faults: [] };
+  const { process, logs } = response.status;
+  const facts = factsOf(response, own, look.diagnosis);
+  const [queue] = queuesOf(response)
     .filter(({ length }) => length > 0)
     .sort((a, b) => b.length / b.limit - a.length / a.limit);
   const version = process === undefined ? undefined : shortened(process.version, 40);
   return {
     ...own,
     ...facts,
-    notes: notesOf(said),
+    notes: notesOf(response),
     faults: (process?.faults ?? []).slice(0, NOTES_MAX).map((fault) => shortened(fault)),
     version,
     uptimeMs: process?.uptimeMs,
@@ -43,10 +43,10 @@ export function rowOf(member: Member, look: ClusterPoll, certificate?: Certifica
   };
 }
 
-export function detailOf(row: MemberRow, { said }: Member): Omit<MemberDetail, 'problems'> {
-  if (typeof said === 'string') return { ...row, queues: [], links: [] };
+export function detailOf(row: MemberRow, { response }: Member): Omit<MemberDetail, 'problems'> {
+  if (typeof response === 'string') return { ...row, queues: [], links: [] };
   const links = ROLES.flatMap((role) =>
-    linksTo(role, said).map(({ id, address, connected }) => ({
+    linksTo(role, response).map(({ id, address, connected }) => ({
       role,
       id,
       address: shortened(address),
@@ -55,7 +55,7 @@ export function detailOf(row: MemberRow, { said }: Member): Omit<MemberDetail, '
   )
     .sort((a, b) => a.role.localeCompare(b.role) || a.id - b.id)
     .slice(0, LISTED_MAX);
-  return { ...row, queues: queuesOf(said), links };
+  return { ...row, queues: queuesOf(response), links };
 }
 
 /**
@@ -63,10 +63,10 @@ export function detailOf(row: MemberRow, { said }: Member): Omit<MemberDetail, '
  * they shadow are handled here.
  */
 export function stateOf(
-  { place: { role }, id, said, standby }: Member,
+  { place: { role }, id, response, standby }: Member,
   { members, overview }: ClusterPoll,
 ): Assessment {
-  const isDown = typeof said === 'string';
+  const isDown = typeof response === 'string';
   if (standby !== undefined && isDown) return verdict('unknown', text('not a member'));
   if (standby === 'lost') return verdict('bad', text('lost its disk'));
   if (standby === 'unlisted') return verdict('unknown', text('spare'));
@@ -76,21 +76,21 @@ export function stateOf(
   return state === undefined ? verdict('unknown', text('not known')) : { health: state.health, text: state.word };
 }
 
-function factsOf(said: Said, who: Who, diagnosis: Diagnosis): Partial<MemberRow> {
+function factsOf(response: MemberResponse, who: Who, diagnosis: Diagnosis): Partial<MemberRow> {
   const hex = (disk: Uint8Array | undefined): string | undefined =>
     disk && Buffer.from(disk.subarray(0, 16)).toString('hex');
-  switch (said.role) {
+  switch (response.role) {
     case 'acceptor': {
-      const { introduction, journal } = said.status;
+      const { introduction, journal } = response.status;
       const syncMs = journal?.syncUs === undefined ? undefined : journal.syncUs / 1_000;
       return { disk: hex(introduction?.disk), journal: journalOf(journal, who, diagnosis), syncMs };
     }
     case 'proposer':
-      return { leads: said.status.led };
+      return { leads: response.status.led };
     case 'learner': {
       const { slots = 0, log = '' } = lagOf(who, diagnosis) ?? {};
-      const waitsFor = shortened(said.logs.find((each) => each.log === log)?.waitsFor ?? '');
-      return { disk: hex(said.status.disk), storeBytes: said.status.storeBytes, lag: { slots, log, waitsFor } };
+      const waitsFor = shortened(response.logs.find((each) => each.log === log)?.waitsFor ?? '');
+      return { disk: hex(response.status.disk), storeBytes: response.status.storeBytes, lag: { slots, log, waitsFor } };
     }
   }
 }
@@ -107,15 +107,16 @@ function journalOf(journal: JournalStatus | undefined, who: Who, { findings }: D
   };
 }
 
-function queuesOf({ status }: Said): QueueRow[] {
+function queuesOf({ status }: MemberResponse): QueueRow[] {
   return status.queues
     .slice(0, LISTED_MAX)
     .map(({ name, length, limit, refused }) => ({ name: shortened(name, 80), length, limit, refused }));
 }
 
-function notesOf(said: Said): string[] {
-  const stopped = said.role === 'learner' ? said.status.stopped.map(({ log, reason }) => `${log}: ${reason}`) : [];
-  return [whyNotReady(said), ...stopped]
+function notesOf(response: MemberResponse): string[] {
+  const stopped =
+    response.role === 'learner' ? response.status.stopped.map(({ log, reason }) => `${log}: ${reason}`) : [];
+  return [whyNotReady(response), ...stopped]
     .filter((note) => note !== '')
     .slice(0, NOTES_MAX)
     .map((note) => shortened(note));

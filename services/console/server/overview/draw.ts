@@ -4,7 +4,7 @@ import { ACCESS_WORDS } from '../../../../shared/ops/diagnosis/access.ts';
 import { isAboutBackup } from '../../../../shared/ops/diagnosis/backup.ts';
 import type { Diagnosis } from '../../../../shared/ops/diagnosis/diagnose.ts';
 import type { Finding, Reason } from '../../../../shared/ops/diagnosis/findings.ts';
-import type { Hearing as Heard } from '../../../../shared/ops/diagnosis/links.ts';
+import type { LinkState as Heard } from '../../../../shared/ops/diagnosis/links.ts';
 import type { LogState } from '../../../../shared/ops/diagnosis/logs.ts';
 import { render, votesText } from '../../../../shared/ops/diagnosis/render.ts';
 import type { Words } from '../../../../shared/ops/diagnosis/render.ts';
@@ -23,7 +23,7 @@ import { isSame, ofRole } from '../../../../shared/ops/member.ts';
 import { keyOf } from '../../api/overview.ts';
 import type {
   Backup,
-  Hearing,
+  LinkState,
   LogLine,
   Overview,
   Quorum,
@@ -73,7 +73,7 @@ export function findingKey({ reason, member }: Finding): string {
 
 export function troubleOf(finding: Finding, since: Since): Trouble {
   const { reason, severity, member } = finding;
-  const said = quoted(render(finding, 'en').quote);
+  const response = quoted(render(finding, 'en').quote);
   const isOfLog = reason.code === 'leader-lost' || reason.code === 'not-elected';
   return {
     key: findingKey(finding),
@@ -83,7 +83,7 @@ export function troubleOf(finding: Finding, since: Since): Trouble {
     log: isOfLog ? reason.logs[0] : undefined,
     label: renderPart(finding, 'label'),
     title: renderPart(finding, 'title'),
-    quote: said.replace(/(?<=[^.…])$/, '.'),
+    quote: response.replace(/(?<=[^.…])$/, '.'),
     detail: renderPart(finding, 'advice'),
     ...since,
   };
@@ -112,7 +112,7 @@ export function backupOf({ backup, findings }: Diagnosis): Backup | undefined {
   return { health, problems, target: quoted(target), ageMs, bytes, spans: firstOf(spans.toReversed(), SHOWN.spans) };
 }
 
-export function hearingOf({ forMs, ...hearing }: Heard, atMs: number): Hearing {
+export function hearingOf({ forMs, ...hearing }: Heard, atMs: number): LinkState {
   return forMs === undefined ? hearing : { ...hearing, sinceMs: atMs - forMs };
 }
 

@@ -12,7 +12,7 @@ import type { LogHealth } from '../../../../shared/ops/diagnosis/logs.ts';
 import type { RoleName } from '../../../../shared/ops/endpoints.ts';
 import { msText, quoted } from '../../../../shared/ops/language.ts';
 import { answering, isReady, whoOf } from '../../../../shared/ops/member.ts';
-import type { Member, Said } from '../../../../shared/ops/member.ts';
+import type { Member, MemberResponse } from '../../../../shared/ops/member.ts';
 import { countText } from '../../../../shared/ops/text.ts';
 import { Leading } from '../../../../shared/wire/gen/synod/v1/proposer.ts';
 import { keyOf } from '../../api/overview.ts';
@@ -154,41 +154,41 @@ function stateOf(member: Member, diagnosis: Diagnosis, troubles: readonly Troubl
   };
 }
 
-function untroubled({ said, isPending }: Member, { verdict }: Diagnosis): Pick<MemberState, 'health' | 'word'> {
-  if (typeof said === 'string') return { health: 'unknown', word: isPending ? NO_ANSWER : text('not known') };
+function untroubled({ response, isPending }: Member, { verdict }: Diagnosis): Pick<MemberState, 'health' | 'word'> {
+  if (typeof response === 'string') return { health: 'unknown', word: isPending ? NO_ANSWER : text('not known') };
   // A proposer still reports ready until two of its probes have failed, so check the quorum separately.
-  const lacksQuorum = said.role === 'proposer' && isQuorumLost(verdict.reason);
+  const lacksQuorum = response.role === 'proposer' && isQuorumLost(verdict.reason);
   // A member that is only waiting for others gets a neutral colour, so that it does not draw attention from the cause.
-  return isReady(said) && !lacksQuorum
+  return isReady(response) && !lacksQuorum
     ? { health: 'good', word: text('ready') }
     : { health: 'unknown', word: text('waiting') };
 }
 
-function factOf({ said }: Member, lag: number | undefined, isFollowing: boolean): Text {
-  if (typeof said === 'string') return NOTHING;
-  switch (said.role) {
+function factOf({ response }: Member, lag: number | undefined, isFollowing: boolean): Text {
+  if (typeof response === 'string') return NOTHING;
+  switch (response.role) {
     case 'proposer':
-      return text('leads {logs}', { logs: countText(said.status.led, 'log'), led: said.status.led });
+      return text('leads {logs}', { logs: countText(response.status.led, 'log'), led: response.status.led });
     case 'acceptor': {
-      const us = said.status.journal?.syncUs;
+      const us = response.status.journal?.syncUs;
       return us === undefined ? NOTHING : text('fsync {duration}', { duration: msText(us / 1_000) });
     }
     case 'learner':
       if (lag !== undefined) return text('{slots} behind', { slots: countText(lag, 'slot'), lag });
       if (!isFollowing) return NOTHING;
-      return said.logs.length < LOGS_MAX
+      return response.logs.length < LOGS_MAX
         ? text('keeps up')
         : text('keeps up in the first {logsMax} logs', { logsMax: LOGS_MAX });
   }
 }
 
 /** Returns a member's total number of logs if its list was truncated, and 0 otherwise. */
-function logsBeyond({ said }: Member): number {
-  return typeof said !== 'string' && said.logs.length >= LOGS_MAX ? said.status.logs : 0;
+function logsBeyond({ response }: Member): number {
+  return typeof response !== 'string' && response.logs.length >= LOGS_MAX ? response.status.logs : 0;
 }
 
 function waitsOf(member: Member, storeNames: PollHistory['storeNames'], since: (key: string) => Since): Wait[] {
-  return (typeof member.said === 'string' ? [] : waiting(member.said)).map(({ at, ...wait }) => {
+  return (typeof member.response === 'string' ? [] : waiting(member.response)).map(({ at, ...wait }) => {
     const key = `${keyOf(whoOf(member))} ${at} ${wait.log}`;
     return { ...wait, store: storeNames.get(wait.log), key, member: whoOf(member), ...since(`wait ${key}`) };
   });
@@ -198,10 +198,10 @@ function waitsOf(member: Member, storeNames: PollHistory['storeNames'], since: (
  * Lists what a member is waiting for in each log. `at` changes whenever the log makes progress, which restarts the
  * wait's timer.
  */
-function waiting(said: Said): { log: string; at: string; what: Text; forWhat: Text; quote?: string }[] {
-  if (said.role === 'acceptor') return [];
-  if (said.role === 'learner')
-    return said.logs
+function waiting(response: MemberResponse): { log: string; at: string; what: Text; forWhat: Text; quote?: string }[] {
+  if (response.role === 'acceptor') return [];
+  if (response.role === 'learner')
+    return response.logs
       .filter(({ log, waitsFor }) => waitsFor !== '' && !isProbeLog(log))
       .map(({ log, applied, waitsFor }) => ({
         log,
@@ -210,7 +210,7 @@ function waiting(said: Said): { log: string; at: string; what: Text; forWhat: Te
         forWhat: NOTHING,
         quote: quoted(waitsFor),
       }));
-  return said.logs
+  return response.logs
     .filter(({ inFlight, queued }) => inFlight + queued > 0)
     .map(({ log, leading, watermark, inFlight, queued }) => ({
       log,

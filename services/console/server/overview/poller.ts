@@ -3,7 +3,7 @@
  * request ends.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { askPlace, gather } from '../../../../shared/ops/gather.ts';
+import { pollMember, gather } from '../../../../shared/ops/gather.ts';
 import type { Member } from '../../../../shared/ops/gather.ts';
 import type { Reach } from '../../../../shared/ops/reach.ts';
 import { UNHEARD_MS } from '../../../../shared/ops/member.ts';
@@ -15,12 +15,12 @@ export const LOGS_MAX = 100;
 const WAIT_MS = 3 * DEFAULT_TIMING.heartbeatMs;
 
 export class StatusPoller {
-  readonly #ask: typeof askPlace;
+  readonly #ask: typeof pollMember;
   /** The members with a request in flight, as `ROLE ADDRESS`. */
   readonly #asking = new Set<string>();
   readonly #answers = new Map<string, { readonly member: Member; readonly at: number }>();
 
-  constructor(ask = askPlace) {
+  constructor(ask = pollMember) {
     this.#ask = ask;
   }
 
@@ -41,7 +41,7 @@ export class StatusPoller {
         this.#answers.get(key)?.member ?? {
           place,
           id: place.id,
-          said: 'no answer yet',
+          response: 'no answer yet',
           absent: 'not asked',
           isPending: true,
         }

@@ -5,7 +5,7 @@ import type { Recording } from '../../../../shared/ops/trace/recording.ts';
 import { msText, quoted } from '../../../../shared/ops/language.ts';
 import { isSame } from '../../../../shared/ops/member.ts';
 import { linkFindings, exchangeMessages } from '../../../../shared/ops/diagnosis/links.ts';
-import type { Hearing } from '../../../../shared/ops/diagnosis/links.ts';
+import type { LinkState } from '../../../../shared/ops/diagnosis/links.ts';
 import { isProbeLog } from '../../../../shared/base/limits.ts';
 import { DEFAULT_TIMING } from '../../../../shared/base/timing.ts';
 import { keyOf } from '../../api/overview.ts';
@@ -112,7 +112,7 @@ function quorumOf(states: readonly MemberState[]): Quorum {
   return { health: 'unknown', acceptors, voting, needed: null, words };
 }
 
-function hearingsOf(events: readonly Event[], members: readonly Who[], atMs: number): Hearing[] {
+function hearingsOf(events: readonly Event[], members: readonly Who[], atMs: number): LinkState[] {
   const ways = new Map<string, LinkDirection>();
   const wayOf = (from: Who, to: Who): LinkDirection => {
     const key = `${keyOf(from)} ${keyOf(to)}`;
@@ -131,7 +131,7 @@ function hearingsOf(events: readonly Event[], members: readonly Who[], atMs: num
       if (way.lost++ === 0) way.lostAtMs = wallMs;
     }
   }
-  const between = (from: Who, to: Who): Hearing => {
+  const between = (from: Who, to: Who): LinkState => {
     const { isHeard, lost, lostAtMs } = wayOf(from, to);
     if (lost >= LOST_MIN && atMs - lostAtMs >= DEFAULT_TIMING.tickMs)
       return { from, to, state: 'unheard', forMs: atMs - lostAtMs };

@@ -5,7 +5,7 @@ import { faults } from '../../../../shared/client/faults.ts';
 import type { Fault, FaultDirection, NewFault } from '../../../../shared/client/faults.ts';
 import { ClientError } from '../../../../shared/client/index.ts';
 import type { Place } from '../../../../shared/ops/endpoints.ts';
-import { askPlace, gather } from '../../../../shared/ops/gather.ts';
+import { pollMember, gather } from '../../../../shared/ops/gather.ts';
 import type { Member } from '../../../../shared/ops/gather.ts';
 import { isDown } from '../../../../shared/ops/reach.ts';
 import type { Reach } from '../../../../shared/ops/reach.ts';
@@ -40,7 +40,7 @@ type Listed = readonly Fault[] | 'unwilling' | 'unreachable';
 
 export class FaultInjector {
   readonly #context: ConsoleContext;
-  readonly #ask: typeof askPlace;
+  readonly #ask: typeof pollMember;
   /** Of paused and killed members, by the id of the fault. */
   readonly #revivals = new Map<string, { readonly atMs: number; readonly timer: NodeJS.Timeout }>();
   /** The faults of messages that this console injected and does not know to be healed, by id: one for each kind and member or link. */
@@ -49,7 +49,7 @@ export class FaultInjector {
     { readonly hurt: FaultSpec; readonly place: Place; readonly endsAtMs: number }
   >();
 
-  constructor(context: ConsoleContext, ask = askPlace) {
+  constructor(context: ConsoleContext, ask = pollMember) {
     this.#context = context;
     this.#ask = ask;
   }
@@ -90,9 +90,9 @@ export class FaultInjector {
     if ('to' in hurt) placeOf(hurt.to);
     const { callTimeoutMs: timeoutMs } = this.#context;
     // The id of a member that missed the look is only what the others say of its address.
-    const { id: own, said, deniesCaller } = await this.#asked(place, { ...reach, timeoutMs }, signalled);
-    if (typeof said === 'string' && deniesCaller === true) throw new SynodError('FAILED_PRECONDITION', said);
-    if (typeof said === 'string' || own !== place.id)
+    const { id: own, response, deniesCaller } = await this.#asked(place, { ...reach, timeoutMs }, signalled);
+    if (typeof response === 'string' && deniesCaller === true) throw new SynodError('FAILED_PRECONDITION', response);
+    if (typeof response === 'string' || own !== place.id)
       throw new SynodError(
         'FAILED_PRECONDITION',
         `${nameOf(place).en} does not answer, so no fault can be injected there`,
@@ -210,15 +210,15 @@ export class FaultInjector {
       const [member] = await Promise.all([this.#asked(place, within, signalled), beside]);
       return member;
     });
-    return all.flatMap(({ place, id, said, standby }) =>
-      standby === undefined || typeof said !== 'string' ? [{ ...place, id, isStandby: standby !== undefined }] : [],
+    return all.flatMap(({ place, id, response, standby }) =>
+      standby === undefined || typeof response !== 'string' ? [{ ...place, id, isStandby: standby !== undefined }] : [],
     );
   }
 
   #asked(place: Place, reach: Reach, signalled: readonly FaultLine[]): Promise<Member> {
     return canAnswer(place, signalled)
       ? this.#ask(place, STATUS, reach)
-      : Promise.resolve({ place, id: place.id, said: 'it does not run' });
+      : Promise.resolve({ place, id: place.id, response: 'it does not run' });
   }
 }
 

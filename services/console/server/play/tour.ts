@@ -3,7 +3,7 @@ import { messageOf } from '../../../../shared/base/errors.ts';
 import { playDemo } from '../../../../shared/ops/demo/demos.ts';
 import type { Demo } from '../../../../shared/ops/demo/demos.ts';
 import type { Stage } from '../../../../shared/ops/demo/stage.ts';
-import type { Teller } from '../../../../shared/ops/demo/teller.ts';
+import type { Narrator } from '../../../../shared/ops/demo/teller.ts';
 import type { Reach } from '../../../../shared/ops/reach.ts';
 import { nameOf } from '../../../../shared/ops/language.ts';
 import type { Step } from '../../../../shared/ops/trace/rows.ts';
@@ -50,7 +50,7 @@ export class RunningTour {
       kill: undefined,
       signal: this.#stop.signal,
       pauseMsMax: PAUSES_MAX * WAIT_MS_MAX,
-      teller: (stage) => this.#tellerOn(stage),
+      narrator: (stage) => this.#createNarrator(stage),
       onAgain: (quote) =>
         this.#set({
           note: { health: 'unknown', text: text('Played again, with another log.'), quote },
@@ -63,8 +63,8 @@ export class RunningTour {
     }).then(
       () => {
         const all = this.#claims;
-        const said = text('All {all} statements match the members’ events.', { all });
-        this.#end('done', { health: 'good', text: said });
+        const narration = text('All {all} statements match the members’ events.', { all });
+        this.#end('done', { health: 'good', text: narration });
       },
       (error: unknown) => {
         if (this.#stop.signal.aborted)
@@ -100,22 +100,22 @@ export class RunningTour {
     return this.over;
   }
 
-  #tellerOn(stage: Stage): Teller {
+  #createNarrator(stage: Stage): Narrator {
     this.#set({ lanes: stage.lanes, scenes: [] });
     return {
       title: (title) => this.#set({ title }),
       before: (next) => this.#wait(next),
-      scene: (said, isPictured) => {
+      scene: (narration, isPictured) => {
         this.#endScene?.();
-        const scene = { text: said, lines: [], rows: [], rowsOmitted: 0 };
+        const scene = { text: narration, lines: [], rows: [], rowsOmitted: 0 };
         this.#set({ scenes: [...this.#tour.scenes, scene] });
         this.#endScene = () => {
           this.#endScene = undefined;
           if (isPictured) this.#change(() => chartOf(stage.picture.scenes().at(-1)?.steps.map(rowOf) ?? [], 0));
         };
       },
-      say: (said) => this.#change(({ lines }) => ({ lines: [...lines, { text: said }] })),
-      claim: (said, check) => this.#change(({ lines }) => ({ lines: [...lines, { text: said, check }] })),
+      say: (narration) => this.#change(({ lines }) => ({ lines: [...lines, { text: narration }] })),
+      claim: (narration, check) => this.#change(({ lines }) => ({ lines: [...lines, { text: narration, check }] })),
       row: (row) => {
         if (this.#endScene === undefined) return;
         this.#change(({ rows, rowsOmitted }) =>

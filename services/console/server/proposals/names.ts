@@ -15,7 +15,7 @@ import { DEFAULT_STORE, STORE_LOG_PREFIX, isStoreLog } from '../../../../shared/
 import type { StoreEntry } from '../../../../shared/machine/stores.ts';
 import { quoted } from '../../../../shared/ops/language.ts';
 import { ask, untilInterrupted } from '../../../../shared/ops/reach.ts';
-import { listedBy } from '../../../../shared/ops/store/served.ts';
+import { listStores } from '../../../../shared/ops/store/served.ts';
 import { ChangesServiceService } from '../../../../shared/wire/gen-store/synod/store/v1/changes.ts';
 import type { ChangesResponse } from '../../../../shared/wire/gen-store/synod/store/v1/changes.ts';
 import { HistoryRequest, ProposerServiceService } from '../../../../shared/wire/gen/synod/v1/proposer_service.ts';
@@ -197,7 +197,7 @@ export class Names {
 
   async #entry(isIt: (entry: StoreEntry) => boolean): Promise<StoreEntry | undefined> {
     if (isIt(DEFAULT_STORE)) return DEFAULT_STORE;
-    return (await listedBy(await this.#client(), { signal: this.#signal })).stores.find(isIt);
+    return (await listStores(await this.#client(), { signal: this.#signal })).stores.find(isIt);
   }
 
   #drop(log: string): void {

@@ -8,7 +8,7 @@ import { listens } from '../../../../shared/rpc/listens.ts';
 import { StoreClient } from '../../../../shared/client/store/client.ts';
 import { DEFAULT_STORE } from '../../../../shared/machine/stores.ts';
 import { findStore, parseUser } from '../../../../shared/ops/store/place.ts';
-import { askLearners, listedBy, placesOf } from '../../../../shared/ops/store/served.ts';
+import { askLearners, listStores, placesOf } from '../../../../shared/ops/store/served.ts';
 import type { Learner, Listed } from '../../../../shared/ops/store/served.ts';
 import { UsageError } from '../../../../shared/ops/usage.ts';
 import { AuthService } from '../../../../shared/wire/gen-store/etcd/rpc.ts';
@@ -90,7 +90,7 @@ export class Stores {
     const learners = endpoints.reachable('learner');
     const client = connect({ learners, timeoutMs: patienceMs, ...(tls === undefined ? {} : { tls }) });
     try {
-      return await listedBy(client, { signal: stopping });
+      return await listStores(client, { signal: stopping });
     } finally {
       client.close();
     }
