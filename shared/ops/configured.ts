@@ -6,7 +6,7 @@ import { findList } from './diagnosis/zones.ts';
 import { ROLES } from './endpoints.ts';
 import type { Endpoints, RoleName } from './endpoints.ts';
 import { ON_WIRE, isHeard } from './member.ts';
-import { findLatestConfiguration } from './later.ts';
+import { findLatestConfiguration } from './latest-configuration.ts';
 import type { Member } from './member.ts';
 
 /** A member as it appears in other members' settings. */

@@ -15,7 +15,7 @@ import { Endpoints } from './endpoints.ts';
 import type { Place } from './endpoints.ts';
 import { withConfigured } from './configured.ts';
 import { findList } from './diagnosis/zones.ts';
-import { findLatestConfiguration, markStandby } from './later.ts';
+import { findLatestConfiguration, markStandby } from './latest-configuration.ts';
 import type { Member, MemberResponse } from './member.ts';
 import { deduplicateProcesses } from './member.ts';
 

@@ -10,7 +10,7 @@ import { showName } from '../../../shared/ops/text.ts';
 import { UsageError } from '../../../shared/ops/usage.ts';
 import { OK } from '../context.ts';
 import type { Context } from '../context.ts';
-import { TerminalNarrator } from '../demo/teller.ts';
+import { TerminalNarrator } from '../demo/narrator.ts';
 import { EXIT, PartialError } from '../exit.ts';
 import { renderSvg } from '../trace/svg.ts';
 import { requireSvgFile, writeSvgFile } from '../trace/svg-file.ts';

@@ -18,7 +18,11 @@ import { ageText, bytesText, countText, showLine, readName } from '../../../shar
 import { guessedAmong } from '../../../shared/ops/endpoints.ts';
 import { gather } from '../../../shared/ops/gather.ts';
 import type { Member, MemberResponse } from '../../../shared/ops/gather.ts';
-import { findLatestConfiguration, configurationNumberOf, waitingStandbys } from '../../../shared/ops/later.ts';
+import {
+  findLatestConfiguration,
+  configurationNumberOf,
+  waitingStandbys,
+} from '../../../shared/ops/latest-configuration.ts';
 import { logRows } from '../../../shared/ops/log-rows.ts';
 import { STORE_COLUMNS, storeCells, storeRowsOf, troubledFirst } from '../../../shared/ops/store/rows.ts';
 import type { StoreRow } from '../../../shared/ops/store/rows.ts';

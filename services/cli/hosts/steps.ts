@@ -10,7 +10,7 @@ import { idsOf } from '../../../shared/membership/configuration.ts';
 import { whyNotReady } from '../../../shared/ops/diagnosis/members.ts';
 import type { Member } from '../../../shared/ops/directory/record.ts';
 import { pollMember } from '../../../shared/ops/gather.ts';
-import { configurationNumberOf } from '../../../shared/ops/later.ts';
+import { configurationNumberOf } from '../../../shared/ops/latest-configuration.ts';
 import { isReady } from '../../../shared/ops/member.ts';
 import type { MemberResponse } from '../../../shared/ops/member.ts';
 import { Needed } from '../../../shared/wire/gen/synod/v1/members.ts';

@@ -30,7 +30,7 @@ import { isLastChange, isSettling, progressOf } from './progress.ts';
 import type { Progress, View } from './progress.ts';
 import type { Holding } from '../diagnosis/durability.ts';
 import { shellText } from '../text.ts';
-import { selectTrusted } from '../later.ts';
+import { selectTrusted } from '../latest-configuration.ts';
 
 export type { RequestedChange } from '../../reconfiguration/plan.ts';
 

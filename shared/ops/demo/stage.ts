@@ -22,7 +22,7 @@ import { hasTraceCaughtUp, findEvents } from './claims.ts';
 import type { Events, Verdict } from './claims.ts';
 import { Picture } from './picture.ts';
 import type { Band } from './picture.ts';
-import type { Narrator } from './teller.ts';
+import type { Narrator } from './narrator.ts';
 import type { Text } from '../language.ts';
 import { text } from '../language.ts';
 

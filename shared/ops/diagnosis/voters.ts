@@ -4,7 +4,7 @@ import { bitCount } from '../../paxos/quorum/quorum.ts';
 import type { QuorumSystem } from '../../paxos/quorum/quorum.ts';
 import { quorumSystem } from '../../paxos/quorum/setting.ts';
 import { unknownAcceptors } from '../configured.ts';
-import { findLatestConfiguration, unlessMalformed } from '../later.ts';
+import { findLatestConfiguration, unlessMalformed } from '../latest-configuration.ts';
 import { answering, failsCheck, heardBy, isHeard, linkOf, linksTo, ofRole } from '../member.ts';
 import type { Member, MemberResponse, ResponseOf } from '../member.ts';
 import type { Votes } from './findings.ts';

@@ -23,7 +23,7 @@ import { pollMember } from '../../../shared/ops/gather.ts';
 import { successorOf } from '../../../shared/membership/configuration.ts';
 import type { Configuration } from '../../../shared/membership/configuration.ts';
 import { differencesOf } from '../../../shared/membership/differences.ts';
-import { findLatestConfiguration } from '../../../shared/ops/later.ts';
+import { findLatestConfiguration } from '../../../shared/ops/latest-configuration.ts';
 import type { Member, MemberResponse } from '../../../shared/ops/member.ts';
 import { endsLearning } from '../../../shared/ops/configuration/examine.ts';
 import { writeConfiguration } from '../../../shared/wire/codec/configuration.ts';

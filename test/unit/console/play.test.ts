@@ -16,7 +16,7 @@ import { faults } from '../../../shared/client/faults.ts';
 import type { Fault } from '../../../shared/client/faults.ts';
 import { ClientError } from '../../../shared/client/index.ts';
 import { Stage } from '../../../shared/ops/demo/stage.ts';
-import type { Narrator } from '../../../shared/ops/demo/teller.ts';
+import type { Narrator } from '../../../shared/ops/demo/narrator.ts';
 import { parseEndpoints } from '../../../shared/ops/endpoints.ts';
 import type { Member, MemberResponse } from '../../../shared/ops/member.ts';
 import { verbatim } from '../../../shared/ops/language.ts';

@@ -8,7 +8,7 @@ import { namedInStatus } from '../../../services/learner/grpc/status.ts';
 import { withConfigured } from '../../../shared/ops/configured.ts';
 import { gather } from '../../../shared/ops/gather.ts';
 import type { Member, MemberResponse } from '../../../shared/ops/gather.ts';
-import { markStandby } from '../../../shared/ops/later.ts';
+import { markStandby } from '../../../shared/ops/latest-configuration.ts';
 import { NoAnswer } from '../../../shared/host/discovery/directory.ts';
 import { Endpoints, findEndpoints } from '../../../shared/ops/endpoints.ts';
 import type { Place, RoleName } from '../../../shared/ops/endpoints.ts';

@@ -3,7 +3,7 @@ import { SynodError } from '../../../../shared/base/errors.ts';
 import { diagnose } from '../../../../shared/ops/diagnosis/diagnose.ts';
 import type { Diagnosis } from '../../../../shared/ops/diagnosis/diagnose.ts';
 import { gather } from '../../../../shared/ops/gather.ts';
-import { findLatestConfiguration } from '../../../../shared/ops/later.ts';
+import { findLatestConfiguration } from '../../../../shared/ops/latest-configuration.ts';
 import type { Member } from '../../../../shared/ops/member.ts';
 import type { Reach } from '../../../../shared/ops/reach.ts';
 import { askToLead } from '../../../../shared/ops/reach.ts';

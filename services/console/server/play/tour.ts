@@ -3,7 +3,7 @@ import { messageOf } from '../../../../shared/base/errors.ts';
 import { playDemo } from '../../../../shared/ops/demo/demos.ts';
 import type { Demo } from '../../../../shared/ops/demo/demos.ts';
 import type { Stage } from '../../../../shared/ops/demo/stage.ts';
-import type { Narrator } from '../../../../shared/ops/demo/teller.ts';
+import type { Narrator } from '../../../../shared/ops/demo/narrator.ts';
 import type { Reach } from '../../../../shared/ops/reach.ts';
 import { nameOf } from '../../../../shared/ops/language.ts';
 import type { Step } from '../../../../shared/ops/trace/rows.ts';

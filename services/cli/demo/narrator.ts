@@ -11,7 +11,7 @@ import { jsonLine } from '../../../shared/ops/trace/recording.ts';
 import type { Row } from '../../../shared/ops/trace/rows.ts';
 import { wrapWords } from '../trace/wrap.ts';
 import type { Verdict } from '../../../shared/ops/demo/claims.ts';
-import type { Narrator } from '../../../shared/ops/demo/teller.ts';
+import type { Narrator } from '../../../shared/ops/demo/narrator.ts';
 import type { Text } from '../../../shared/ops/language.ts';
 
 const COLUMNS = 80;
