@@ -30,7 +30,7 @@ export const PLACES: Readonly<Record<string, Place>> = {
   R14: ['shared/rpc/server/admission.ts', 'tryAdmit(bytes: number)'],
   R15: ['shared/paxos/proposer/proposals.ts', 'function judged('],
   R16: ['shared/replica/check.ts', 'function* checkLog('],
-  R17: [ACCEPTOR, '// R17: this also ends what was postponed', 'this.#isClosed'],
+  R17: [ACCEPTOR, '// R17: a closed configuration ignores requests', 'this.#isClosed'],
   R18: ['services/acceptor/members/removal.ts', 'export function excuse('],
   R19: ['services/learner/placement.ts', '  #isHeldElsewhere(log: string'],
   'ballot-order': ['shared/paxos/ballot.ts', 'function compareBallots('],

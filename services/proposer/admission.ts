@@ -1,6 +1,6 @@
 /**
- * The leader's copy of a log's session table (R12), and the other looks into entries that the core, which knows no
- * kinds of them, leaves to the role.
+ * The leader's copy of a log's session table (R12). This file also has the other code that must look inside log
+ * entries, which the Paxos core treats as opaque bytes.
  */
 import { messageOf } from '../../shared/base/errors.ts';
 import { LIMITS } from '../../shared/base/limits.ts';
@@ -14,10 +14,13 @@ import type { Admission, Verdict } from '../../shared/paxos/proposer/context.ts'
 
 const NEW: Verdict = { kind: 'new' };
 
-/** One for all logs: otherwise each would keep its last value, which no limit counts. */
+/**
+ * The last decoded entry. All logs share this cache, because one per log would retain values that no memory limit
+ * counts.
+ */
 let last: { readonly bytes: Uint8Array; readonly entry: Entry | UnknownEntry } | undefined;
 
-/** What is checked and found new is fed right after: it is read once. */
+/** Decodes an entry. A new entry is passed to `check` and then to `feed`, so the last result is cached. */
 function read(bytes: Uint8Array): Entry | UnknownEntry {
   if (last?.bytes !== bytes) last = { bytes, entry: decodeEntry(bytes) };
   return last.entry;
@@ -35,7 +38,7 @@ export function createAdmission(sessions: Sessions): Admission {
       } catch (error) {
         return unreadable(messageOf(error));
       }
-      // A learner stops at a kind that it does not know, so none may enter a log.
+      // A learner stops a log at an entry of unknown kind, so such an entry must never be proposed.
       if (entry.kind === 'unknown') return unreadable(`entries of kind ${entry.number} are not known here`);
       if (entry.kind === 'open-session') {
         const open = sessions.sessionOf(entry.client);
@@ -50,11 +53,12 @@ export function createAdmission(sessions: Sessions): Admission {
       const refused = refusalOf(known.reason, session, sequence);
       if (known.reason === 'too-many-request-ids')
         return { kind: 'refused', refused: { ...refused, chosenBelow: sessions.next } };
-      // After a change of leader, a whole window may come too early. It will be sent again, so it need not fill slots.
+      // An out-of-order entry gets no slot. After a change of leader, a whole session window can arrive too early, and
+      // the client will send it again anyway.
       return { kind: known.reason === 'out-of-order' ? 'invalid' : 'refused', refused };
     },
     feed(slot, bytes) {
-      // A table that stands above the slot has applied it already.
+      // The table was loaded from a learner that had already applied this slot.
       if (slot < sessions.next) return;
       let entry: Entry | UnknownEntry;
       try {
@@ -72,7 +76,10 @@ export function createAdmission(sessions: Sessions): Admission {
   };
 }
 
-/** Certain whatever was sent before: a number has one effect, and it was that of another value. */
+/**
+ * Builds the refusal for a sequence number that another value has used. The outcome is `none` even for a retry, because
+ * a number takes effect only once.
+ */
 function sequenceReused(session: number, sequence: number, slot: number): Refused {
   const message =
     `sequence number ${sequence} of session ${session} was used for another value, which is in slot ${slot}. ` +
@@ -101,8 +108,8 @@ function unreadable(why: string): Verdict {
 }
 
 /**
- * What a client is told. What is refused here was not proposed, so its outcome is none; that becomes unknown where the
- * proposal was sent before, which the proposer knows (R15).
+ * Builds the client's error for a refusal by the session table. The outcome covers this attempt only; the core changes
+ * it to `unknown` if the proposal was sent before (R15).
  */
 export function refusalOf(
   reason: Exclude<SessionRefusal, 'request-id-reused'>,
@@ -155,8 +162,8 @@ export function refusalOf(
 }
 
 /**
- * The core answers a decree with whatever slot 0 holds. This is its payload, if it is a decree. Undefined for other
- * entries, and for bytes that cannot be decoded: any client may have proposed them.
+ * Returns the payload if the entry is a decree. The core answers a decree with whatever slot 0 holds, so the entry may
+ * be of another kind or undecodable; the result is then undefined.
  */
 export function decreeIn(entry: Uint8Array | undefined): Uint8Array | undefined {
   try {

@@ -14,14 +14,15 @@ export const proposerSettings = z
     ...addressBook,
     ...discoverySettings,
     'proposals.in-flight.max': integer({
-      describe: 'the maximum number of proposals held by this proposer; stores may use a quarter more',
+      describe:
+        'the maximum number of unanswered proposals at this proposer; proposals for stores may exceed it by a quarter',
       default: String(LIMITS.inFlightMax),
       min: 1,
       max: 1_000_000,
     }),
     pipeline: integer({
       describe:
-        'the number of batches of a log in flight; raise it for long distances; with fewer, each batch has more values',
+        'the maximum number of batches in flight for each log; raise it on high-latency networks; a lower number gives larger batches',
       default: String(PROPOSER_DEFAULTS.pipeline),
       min: 1,
       max: 1_000,
@@ -35,7 +36,7 @@ export const proposerSettings = z
     'peer.silence.min': optional(
       duration({
         describe:
-          'another proposer counts as dead after so long without heartbeats, or up to a third more; longer while heartbeats are late; ' +
+          'the time without heartbeats after which another proposer counts as dead; up to a third is added at random, and more while heartbeats are late; ' +
           `if not set, three heartbeats, and at least ${ms(PROPOSER_DEFAULTS.silenceMsMin)}`,
         min: 20,
         max: 60_000,
@@ -48,13 +49,14 @@ export const proposerSettings = z
       max: 60_000,
     }),
     'fast.timeout': duration({
-      describe: 'how long a value may lack a fast quorum before a classic ballot decides',
+      describe: 'how long a FAST proposal waits for a fast quorum before a classic ballot decides its slot',
       default: ms(PROPOSER_DEFAULTS.fastMs),
       min: 10,
       max: 60_000,
     }),
     'fast.recovery': choice(['coordinated', 'classic'], {
-      describe: 'what resolves a collision in an opened log: its opener (coordinated), or a leader (classic)',
+      describe:
+        'who resolves a collision of FAST proposals: the proposer that opened the log for fast voting (coordinated), or a leader (classic)',
       default: PROPOSER_DEFAULTS.fastRecovery,
     }),
     'fast.collisions.max': integer({
@@ -64,7 +66,7 @@ export const proposerSettings = z
       max: 100,
     }),
     'history.proposals': integer({
-      describe: 'the number of records of past proposals (synodctl history)',
+      describe: 'the number of past proposals to keep for synodctl history',
       default: '4096',
       max: 100_000,
     }),

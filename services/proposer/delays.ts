@@ -1,7 +1,7 @@
 /**
- * How late the other members are, as measured here. The proposer's time limits follow that, so a starved, overloaded or
- * distant cluster gets slower and keeps its leaders. Only what arrives is measured: a member that has stopped makes no
- * limit grow.
+ * Measures how late the replies and heartbeats of other members are, so that the proposer's timeouts can adapt. A
+ * cluster that is short of CPU, overloaded or far apart then gets slower but keeps its leaders. Only messages that
+ * arrive are measured, so a dead member does not lengthen any timeout.
  */
 import { RoundTrip } from '../../shared/base/timing.ts';
 import type { Timing } from '../../shared/base/timing.ts';
@@ -10,16 +10,16 @@ import type { Accept, FromAcceptor, Prepare, ToAcceptor } from '../../shared/pax
 import type { PeerMessage } from '../../shared/paxos/peers.ts';
 import type { QuorumSystem } from '../../shared/paxos/quorum/quorum.ts';
 
-/** How much longer than the settings say answers and heartbeats may take. */
+/** The milliseconds that are added to the configured timeouts for replies (`roundMs`) and heartbeats (`silenceMs`). */
 export interface Slack {
   readonly roundMs: number;
   readonly silenceMs: number;
 }
 
 /**
- * A time limit of twice the worst recent delay. `RoundTrip` gets only the worst of each period: the answers that arrive
- * in a burst after a stall would make it forget the stall. The limit at most doubles at a time, so that one outage does
- * not slow down the next failover.
+ * An adaptive timeout of twice the worst recent delay. Only the worst delay of each period is passed to `RoundTrip`,
+ * because the burst of quick replies after a stall would average the stall away. The timeout at most doubles per tick,
+ * so that a single outage does not slow down the next failover.
  */
 class Limit {
   readonly #timing: Timing;
@@ -50,9 +50,11 @@ class Limit {
     if (this.#sinceTickMs !== undefined)
       this.#worstMs = Math.max(this.#worstMs ?? 0, Math.min(2 * this.#sinceTickMs, 2 * this.ms, stallMs));
     this.#sinceTickMs = undefined;
-    // What was slow is still slow after a rest, so without measurements the limit falls only slowly.
+    // Without measurements, use a long period, so that the timeout falls slowly: a slow cluster is probably still slow
+    // after being idle.
     if (now - this.#periodAt < (this.#worstMs === undefined ? stallMs : this.ms)) return;
-    // A whole period of prompt answers ends an outage. Averaged away, it would slow down elections for minutes.
+    // Reset the average after a whole period of prompt replies. Otherwise a past outage would slow down elections for
+    // minutes.
     if ((this.#worstMs ?? Infinity) <= this.#timing.roundMs) this.#roundTrip = new RoundTrip(this.#timing);
     this.#roundTrip.measured(this.#worstMs ?? 0);
     this.#worstMs = undefined;
@@ -60,11 +62,14 @@ class Limit {
   }
 }
 
-/** Times one request now and then, also if its sender has given up on it meanwhile. */
+/** Measures the latency of a sample of requests, including those that their sender has already timed out. */
 class Stopwatch<Request> {
   readonly limit: Limit;
   readonly #timing: Timing;
-  /** The oldest first. `answered`: the members that have answered it or a later one, as a set of bits. */
+  /**
+   * The sampled requests, oldest first. `answered` is the bit mask of the members that have replied to this request or
+   * a later one.
+   */
   readonly #timed: { readonly request: Request; readonly at: number; answered: number }[] = [];
 
   constructor(timing: Timing) {
@@ -80,8 +85,8 @@ class Stopwatch<Request> {
   }
 
   /**
-   * A member has answered something. A request is done once `isEnough` have answered it: one slow acceptor delays no
-   * round.
+   * Records a member's reply. `answers` tests whether the reply is for a given request. A request is no longer timed
+   * once the members that replied satisfy `isEnough`, because a single slow acceptor delays no round.
    */
   onResponse(
     member: number,
@@ -93,8 +98,8 @@ class Stopwatch<Request> {
     if (timed.length === 0) return;
     const bit = 1 << member;
     const match = timed.findLastIndex(({ request }) => answers(request));
-    // A member that answers other requests works through a queue, so the wait so far counts. One that answers a later
-    // one has lost it.
+    // If the reply matches no sampled request, the member is working through a backlog, so measure how long its oldest
+    // sampled request has waited. If it matches one, the member's earlier unanswered requests were lost.
     const awaited = timed[match] ?? timed.find(({ answered }) => (answered & bit) === 0);
     if (awaited !== undefined) this.limit.measured(now - awaited.at);
     for (const each of timed.slice(0, match + 1)) each.answered |= bit;
@@ -106,7 +111,7 @@ interface Peer {
   readonly incarnation: string;
   heartbeatAt: number;
   readonly silence: Limit;
-  /** By their ids. */
+  /** Times the proposals forwarded to this peer, by the ids of their messages. */
   readonly forwards: Stopwatch<number>;
 }
 
@@ -115,18 +120,18 @@ export class Delays {
   readonly #silenceMs: number;
   #acceptors: Stopwatch<Pick<Prepare | Accept, 'log' | 'ballot'> & { readonly first: number | undefined }>;
   readonly #peers = new Map<number, Peer>();
-  /** When this process went on after it had stood still, and for how long it had. */
+  /** The recent pauses of this process: when each ended, and how long it lasted. */
   #pauses: { readonly at: number; readonly ms: number }[] = [];
   #tickAt: number | undefined;
 
-  /** `silenceMs`: the least time for which a peer may be silent. */
+  /** `silenceMs` is the minimum time without heartbeats before a peer counts as dead. */
   constructor(timing: Timing, silenceMs: number) {
     this.#timing = timing;
     this.#silenceMs = silenceMs;
     this.#acceptors = new Stopwatch(timing);
   }
 
-  /** The acceptors are others from now on. */
+  /** Discards the measurements of the acceptors after a change of configuration. */
   forgetAcceptors(): void {
     this.#acceptors = new Stopwatch(this.#timing);
   }
@@ -152,7 +157,8 @@ export class Delays {
 
   fromPeer(id: number, message: PeerMessage, now: number): void {
     const peer = this.#peers.get(id);
-    // A leader that only refuses is not slow, but stuck.
+    // Measure only successful answers. A leader that only refuses is stuck rather than slow, and must not lengthen the
+    // timeout.
     if (message.kind === 'forwarded' && message.answer.kind === 'chosen')
       peer?.forwards.onResponse(0, (sent) => sent === message.id, Boolean, now);
     if (message.kind !== 'heartbeat') return;
@@ -166,7 +172,7 @@ export class Delays {
     this.#peers.set(id, { incarnation, heartbeatAt: now, silence, forwards: new Stopwatch(this.#timing) });
   }
 
-  /** To be called at least as often as heartbeats are sent. */
+  /** Updates the timeouts and returns the current slack. Call it at least once per heartbeat interval. */
   tick(now: number): Slack {
     this.#acceptors.limit.tick(now);
     let roundMs = this.#acceptors.limit.slackMs;
@@ -177,14 +183,15 @@ export class Delays {
       forwards.limit.tick(now);
       if (now - heardAt > 2 * silence.ms + pausedMs) continue;
       silenceMs = Math.max(silenceMs, silence.slackMs);
-      // A peer whose heartbeats are late answers late, too.
+      // If a peer's heartbeats are late, its replies are late too, so extend the round timeout as well.
       roundMs = Math.max(roundMs, silence.slackMs, forwards.limit.slackMs);
     }
     return { roundMs: Math.round(roundMs + pausedMs), silenceMs: Math.round(silenceMs + pausedMs) };
   }
 
   /**
-   * The time in which this process stood still counts against nobody, until the waits that were open then have ended.
+   * Returns the total length of this process's recent pauses. It is added to the timeouts until the requests that were
+   * pending during a pause have ended, so that other members are not blamed for the pause.
    */
   #pausedMs(now: number): number {
     const ms = now - (this.#tickAt ?? now);
@@ -193,12 +200,12 @@ export class Delays {
     if (this.#pauses.length === 0) return 0;
     this.#pauses = this.#pauses.filter(({ at }) => now - at < 2 * this.#acceptors.limit.ms);
     const sumMs = this.#pauses.reduce((sum, pause) => sum + pause.ms, 0);
-    // Waits that begin now get the same limit, and keep it.
+    // Cap the sum, because requests that begin now get the same extended timeout and keep it.
     return Math.min(sumMs, this.#timing.stallMs);
   }
 }
 
-/** Whether the message answers an Accept from this slot on; without a slot, a Prepare. */
+/** Whether the message replies to the Accept that begins at slot `first`, or to a Prepare if `first` is undefined. */
 function covers(message: FromAcceptor, first: number | undefined): boolean {
   if (message.kind === 'rejected') return true;
   if (message.kind !== 'accepted') return first === undefined;

@@ -1,4 +1,7 @@
-/** What the Paxos core reports, in words for people: why a proposal was refused, and the lines of the process's log. */
+/**
+ * Turns the Paxos core's causes and notes into text: the error messages of refused proposals, and the lines of the
+ * process log.
+ */
 import { LIMITS, RESERVED_LOG_PREFIX } from '../../shared/base/limits.ts';
 import type { Log } from '../../shared/base/log.ts';
 import { formatBallot } from '../../shared/paxos/ballot.ts';
@@ -61,7 +64,10 @@ export function explain(log: string, cause: Cause): string {
   }
 }
 
-/** What a decree is told if slot 0 holds something else. `retry`: it was sent before (R15). */
+/**
+ * Builds the refusal for a decree whose slot 0 holds another kind of entry. R15: the outcome is unknown if `retry`
+ * shows that it was sent before.
+ */
 export function noDecree(log: string, retry: boolean): Refused {
   return {
     kind: 'refused',
@@ -73,7 +79,7 @@ export function noDecree(log: string, retry: boolean): Refused {
   };
 }
 
-/** Only rare events get a line. */
+/** Writes a log line for a note. Frequent kinds of notes are not logged. */
 export function logNote(log: Log, note: Note): void {
   switch (note.kind) {
     case 'leader': {

@@ -1,7 +1,7 @@
 /**
- * How the latest proposals of this proposer ended: a limited number of records. Adding must be cheap, because every
- * proposal causes it: the entries of a proposal share what is kept, only a decree's entry is decoded then, and ids when
- * somebody reads them. No decision depends on the history.
+ * A bounded history of how this proposer's latest proposals ended, for `synodctl history`. No decision depends on it.
+ * Every proposal is added, so adding must be cheap: the entries of a proposal share one stored object, only a decree's
+ * entry is decoded at that time, and ids are decoded when the history is read.
  */
 import { bytesEqual } from '../../shared/base/batch.ts';
 import { ENTRY_ID_BYTES, readEntryId } from '../../shared/machine/entry.ts';
@@ -31,18 +31,21 @@ export interface HistoryOptions {
   readonly steadyNow: () => number;
 }
 
-/** The records of entries that ended alike, without what is cheaper to convert when somebody reads them. */
+/**
+ * The records of consecutive entries of one proposal that had the same outcome. Fields that are costly to convert are
+ * derived when a record is read.
+ */
 interface StoredRange extends Omit<
   ProposalRecord,
   'kind' | 'client' | 'session' | 'sequence' | 'ballot' | 'atMs' | 'number'
 > {
   readonly ballot: Ballot | undefined;
-  /** By the steady clock. */
+  /** When the proposal ended, by `steadyNow`. */
   readonly endedAt: number;
-  /** The numbers of the records. The slots are those of the first. */
+  /** The numbers of the first and last record in the range. `slot` and `otherSlot` are those of the first. */
   readonly first: number;
   readonly last: number;
-  /** The position of the first in its proposal. */
+  /** The index of the range's first entry within its proposal. */
   readonly offset: number;
 }
 
@@ -52,16 +55,19 @@ const KINDS = {
   'open-session': EntryKind.ENTRY_KIND_OPEN_SESSION,
   unknown: EntryKind.ENTRY_KIND_UNSPECIFIED,
 } as const;
-/** How many records one request may look at; the next page continues from there (R14). */
+/** R14: maximum number of records that one request scans. The next page continues from there. */
 const SCANNED_MAX = 20_000;
 
 export class History {
   readonly #options: HistoryOptions;
-  /** A ring: each record is at its number, modulo the capacity. */
+  /** A ring buffer, indexed by the record number modulo the capacity. */
   readonly #ring: (StoredRange | undefined)[];
-  /** At the place of a `last` record, the beginning of the proposal's first entry, which contains the id. */
+  /**
+   * The first bytes of each proposal's first entry, which contain its id. They are stored at the ring index of the
+   * range's last record.
+   */
   readonly #heads: Uint8Array;
-  /** One for each way in which a proposal has ended. There are few. */
+  /** One counter for each combination of protocol, end, code and outcome that has occurred. There are few. */
   readonly #counts: ProposalCount[] = [];
   #ended = 0;
 
@@ -89,8 +95,8 @@ export class History {
     const chosen = answer.kind === 'chosen' ? answer : undefined;
     const message = answer.kind === 'refused' ? answer.message : '';
     const count = this.#countFor(proposal.protocol, answer);
-    // A forwarded proposal counts at the proposer that its client called, so that the sum over all proposers counts it
-    // once.
+    // Count a proposal only at the proposer that its client called, so that the sum over all proposers counts a
+    // forwarded proposal once.
     if (via === undefined) {
       count.count += length;
       count.message = message;
@@ -127,7 +133,7 @@ export class History {
     const ring = this.#ring;
     for (let number = stored.first; number <= stored.last; number++) ring[number % ring.length] = stored;
     const at = stored.last % ring.length;
-    // Byte by byte: a view for each proposal would cost more than the rest of its record.
+    // Copy byte by byte: creating a view for each proposal would cost more than the rest of its record.
     for (let i = 0; i < ENTRY_ID_BYTES; i++) this.#heads[at * ENTRY_ID_BYTES + i] = entry[i] ?? 0;
   }
 
@@ -209,7 +215,7 @@ export class History {
       session: id.session,
       sequence: id.sequence,
       ballot: ballot === undefined ? undefined : writeBallot(ballot),
-      // Computed back from now, so that a wall clock that was wrong for a while leaves no wrong times.
+      // Compute the time back from now, so that a wall clock that was wrong for a while leaves no wrong timestamps.
       atMs: Math.max(0, Math.round(wallNow() - (steadyNow() - endedAt))),
     };
   }

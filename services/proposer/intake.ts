@@ -1,4 +1,7 @@
-/** Proposals on their way into the machine, and the callers that wait for their answers. */
+/**
+ * The entry point for proposals: limits how many are pending, passes them through the `Window` to the Paxos core, and
+ * routes each answer to its caller.
+ */
 import type { Batch } from '../../shared/base/batch.ts';
 import { BusyMap } from '../../shared/base/busy-map.ts';
 import type { Clock } from '../../shared/base/clock.ts';
@@ -17,27 +20,30 @@ export type OnProgress = (progress: Progress) => void;
 
 export interface Demand {
   readonly log: string;
-  /** One entry, or commands with consecutive numbers, as many as `together` says. They get one answer. */
+  /**
+   * One entry, or several commands with consecutive sequence numbers, at most as many as `countForProposal` allows.
+   * They get one answer.
+   */
   readonly entries: Batch;
   readonly protocol: Protocol;
-  /** The value of slot 0. Default: with BASIC only. */
+  /** Whether the entry is a decree, the value of slot 0. By default, only a Basic proposal is. */
   readonly decree?: boolean;
   /** The caller sent this proposal before (R12). */
   readonly retry: boolean;
-  /** After so many milliseconds the proposal is answered in any case. */
+  /** Milliseconds after which the proposal is answered at the latest. */
   readonly timeoutMs: number;
-  /** Hears what happens to the proposal until its answer. */
+  /** Receives progress reports until the proposal is answered. */
   readonly onProgress?: OnProgress | undefined;
-  /** See `Accept`. */
+  /** The learners that wait for the votes; see `Accept.awaitedBy`. */
   readonly awaitedBy?: number | undefined;
-  /** The call that it came on. Default: it is never abandoned. */
+  /** The call that carried the proposal. Without it, the proposal is never cancelled. */
   readonly origin?: Origin | undefined;
 }
 
 export interface IntakePorts {
   readonly clock: Pick<Clock, 'now'>;
   readonly post: (event: ProposerEvent) => void;
-  /** Why no learner continues a log; undefined if one does. */
+  /** Returns the reason if the log is stopped at all learners, and otherwise undefined. */
   readonly stoppedBecause: (log: string) => string | undefined;
   /** The setting `proposals.in-flight.max`. */
   readonly proposalsMax: number;
@@ -51,21 +57,24 @@ interface Pending extends Item {
   state: 'waiting' | 'started' | 'refused';
 }
 
-/** A proposal that may take longer ends when its caller has gone. Shorter ones are not worth the work. Milliseconds. */
+/**
+ * A started proposal with a timeout above this many milliseconds is cancelled when its caller has gone. Shorter ones
+ * are left to expire.
+ */
 const LONG_MS = 30_000;
 
-/** More than an entry and its framing add to a payload. */
+/** An upper bound on the bytes that the entry header and the batch framing add to a payload. */
 const ENVELOPE_BYTES = 100;
 
 export class Intake {
   readonly #ports: IntakePorts;
   readonly #window: Window<Pending>;
   readonly #pending = new BusyMap<Pending>();
-  /** The long proposals that the machine has. */
+  /** The proposals in the core whose timeout exceeds `LONG_MS`. */
   readonly #long = new Set<Pending>();
   readonly #moves = new Map<number, OnAnswer>();
   #nextToken = 1;
-  /** The entries of all pending proposals. */
+  /** The number of entries in all pending proposals. */
   #count = 0;
 
   constructor(ports: IntakePorts) {
@@ -80,7 +89,7 @@ export class Intake {
     );
   }
 
-  /** Entries that wait for the window. */
+  /** The number of entries that wait for room in the window. */
   get waiting(): number {
     return this.#window.waiting;
   }
@@ -95,7 +104,10 @@ export class Intake {
     return logs.values();
   }
 
-  /** How many of the payloads from `from` on can be one proposal: they fit into an Accept, and all are taken or none. */
+  /**
+   * Returns how many payloads, starting at index `from`, can be submitted as one proposal. They must fit into one
+   * Accept, and into the remaining in-flight limit, because a proposal is admitted or refused as a whole.
+   */
   countForProposal(log: string, payloads: readonly Uint8Array[], from: number): number {
     const room = this.#roomFor(log);
     const most = Math.min(payloads.length - from, LIMITS.batchValuesMax, room > 0 ? room : Infinity);
@@ -110,7 +122,7 @@ export class Intake {
     return Math.ceil((isStoreLog(log) ? 1.25 : 1) * this.#ports.proposalsMax) - this.#count;
   }
 
-  /** Proposes. The caller gets exactly one answer, after this call has returned. */
+  /** Submits a proposal. `onAnswer` is called exactly once, and never before this method has returned. */
   submit(demand: Demand, onAnswer: OnAnswer): void {
     const { clock, proposalsMax } = this.#ports;
     const { log, entries, origin, timeoutMs } = demand;
@@ -138,7 +150,7 @@ export class Intake {
     this.#refuse(pending, refused('RESOURCE_EXHAUSTED', message));
   }
 
-  /** The same as a promise. */
+  /** Like `submit`, but returns the answer as a promise. */
   ask(demand: Demand): Promise<Answer> {
     return new Promise((resolve) => {
       this.submit(demand, resolve);
@@ -172,7 +184,10 @@ export class Intake {
     pending.onAnswer(answer);
   }
 
-  /** To be called regularly. A log that has answered nothing for `stuckMs` no longer holds up the others. */
+  /**
+   * Expires waiting proposals and cancels abandoned ones. Call it regularly. A log without any answer for `stuckMs`
+   * loses its share of the window.
+   */
   tick(stuckMs: number): void {
     const now = this.#ports.clock.now();
     for (const pending of this.#window.withdraw((each) => isNearDeadline(each, now) || isAbandoned(each))) {
@@ -180,7 +195,8 @@ export class Intake {
       this.#refuse(pending, refused('DEADLINE_EXCEEDED', message));
     }
     this.#window.unchargeStuck(stuckMs);
-    // In a log that does not go on, a caller that has gone would hold its memory for up to 24 days.
+    // Cancel proposals whose caller has gone. In a stalled log, they would hold their memory until their deadline, up
+    // to 24 days.
     for (const pending of this.#long) {
       if (!isAbandoned(pending)) continue;
       this.#long.delete(pending);
@@ -188,7 +204,7 @@ export class Intake {
     }
   }
 
-  /** Gives all that waits to a machine that is draining, which refuses it. */
+  /** Passes all waiting proposals to the core during a shutdown, so that the core refuses them. */
   flush(): void {
     for (const pending of this.#window.withdraw(() => true)) this.#refuse(pending, undefined);
   }
@@ -200,7 +216,10 @@ export class Intake {
     return { ...refused('FAILED_PRECONDITION', message), reason: 'log-stopped' };
   }
 
-  /** The machine gives the answer, so that history, trace and outcome (R15) are as for any other proposal. */
+  /**
+   * Refuses a proposal by way of the core, so that its history, trace and outcome (R15) are handled as for any other
+   * proposal.
+   */
   #refuse(pending: Pending, refusal: Refused | undefined): void {
     pending.state = 'refused';
     this.#post(pending, refusal);
@@ -227,8 +246,8 @@ export class Intake {
 }
 
 /**
- * A proposal does not start in the last quarter of its time. Under overload all would start just before their
- * deadlines, and end with an unknown outcome instead of being chosen or refused.
+ * Whether a proposal is in the last quarter of its timeout, when it is refused instead of started. Under overload,
+ * every proposal would otherwise start just before its deadline, and end with an unknown outcome.
  */
 function isNearDeadline({ deadline, demand }: Pending, now: number): boolean {
   return deadline - now <= demand.timeoutMs / 4;
@@ -238,7 +257,7 @@ function isAbandoned({ demand }: Pending): boolean {
   return demand.origin?.isCancelled === true;
 }
 
-/** A refusal of something that was not proposed. */
+/** Builds a refusal with outcome `none`, for a value that was never proposed. */
 export function refused(code: Refused['code'], message: string): Refused {
   return { kind: 'refused', code, message, outcome: 'none', leader: undefined };
 }

@@ -47,7 +47,7 @@ export interface Gauges {
 const PROPOSALS = 'synod_proposer_proposals_total';
 const ACTIVITY: ActivityNames = {
   tallies: {
-    // Without the probe, for which no client waits.
+    // The probe is left out, because no client waits for it.
     ...Object.fromEntries(
       (['basic', 'multi', 'fast'] as const).flatMap((protocol) =>
         OUTCOMES.map((outcome) => [`${protocol}.${outcome}`, [PROPOSALS, { protocol, outcome }]] as const),
@@ -81,7 +81,7 @@ export function proposerMetrics(metrics: Metrics, acceptors: readonly number[]) 
   let ids = acceptors.map(String);
   const series = makeSeries(metrics, ids);
   return {
-    /** The acceptors are others from now on. */
+    /** Replaces the acceptor ids in the labels after a change of configuration. */
     reconfigure: (next: readonly number[]): void => {
       ids = next.map(String);
     },
@@ -170,13 +170,17 @@ function makeSeries(metrics: Metrics, ids: readonly string[]) {
     recovered,
     pauses,
     probe,
-    // Counted here and read when they are scraped: these are too frequent to increment a metric each time.
+    // These are plain counters that are read at each scrape, because updating a metric for each event would cost too
+    // much.
     forwarded: 0,
     probes: { chosen: 0, timeout: 0 },
   };
 }
 
-/** Proposals are counted once, in the history. Only the probe has no client, and no record there. */
+/**
+ * Exposes the proposal counters. Clients' proposals are counted by the history; probes have no record there, and are
+ * counted in `series`.
+ */
 function countProposals(metrics: Metrics, series: Series, { ended }: Gauges): void {
   const labels = { protocol: ['basic', 'multi', 'fast', 'probe'], outcome: OUTCOMES } as const;
   metrics.counterOf(PROPOSALS, 'Proposals by outcome', labels, () => [

@@ -1,8 +1,8 @@
 /**
- * A proposer without sockets: the machine, the callers that wait for its answers, the sessions in which it proposes for
- * callers without one, and the history of ended proposals. The service connects it by gRPC.
+ * A proposer without sockets: the Paxos core, the callers that wait for its answers, the sessions that it opens for
+ * callers without one, and the history of ended proposals. `grpc/start.ts` connects it to the network.
  *
- * All events of one turn of the event loop are handled together, and what they cause leaves together.
+ * All events of one turn of the event loop are handled together, and the resulting messages are sent together.
  */
 import { assertNever } from '../../shared/base/assert.ts';
 import { LIMITS } from '../../shared/base/limits.ts';
@@ -38,13 +38,13 @@ export interface ProposerNodeOptions {
   /** The ids of the proposers known at the start; this one may be among them. */
   readonly proposers: readonly number[];
   readonly machine: Partial<ProposerOptions>;
-  /** How long it may take to open a session. Milliseconds. */
+  /** The timeout for opening a session, in milliseconds. */
   readonly openMs: number;
   readonly history: HistoryOptions;
   readonly timing: Timing;
   /** The setting `proposals.in-flight.max`. */
   readonly proposalsMax: number;
-  /** Default: that of `LIMITS`. */
+  /** The minimum lifetime of a request id, in milliseconds. Default: `LIMITS.requestIdMs`. */
   readonly requestIdMs?: number;
 }
 
@@ -53,33 +53,36 @@ export interface ProposerNodePorts {
   readonly random: Random;
   readonly log: Log;
   /**
-   * Runs the callback once, after all that is at hand was read from the sockets: calls that arrive together make one
-   * batch.
+   * Runs the callback once, after all available data has been read from the sockets, so that calls that arrive together
+   * form one batch.
    */
   readonly soon: (callback: () => void) => void;
   /** Generates a random client id: 32 hex digits. */
   readonly newId: () => string;
-  /** Sends to the acceptor at this position; undefined: to all. */
+  /** Sends to the acceptor at this position, or to all acceptors if it is undefined. */
   readonly toAcceptor: (acceptor: number | undefined, message: ToAcceptor) => void;
   readonly toPeer: (proposer: number, message: PeerMessage) => void;
   /** Gets the session table of a log from a learner that has applied all slots below `slot`, and posts it. */
   readonly loadSessions: (log: string, slot: number) => void;
   /** Gets the entry of a slot from a learner, and posts it. */
   readonly readSlot: (log: string, slot: number) => void;
-  /** Why no learner continues a log; undefined if one does. */
+  /** Returns the reason if the log is stopped at all learners, and otherwise undefined. */
   readonly stoppedBecause: (log: string) => string | undefined;
-  /** The events of a turn are handled: messages that wait for each other may leave. */
+  /** Called after the events of a turn have been handled, so that the queued messages can be sent. */
   readonly onTurnEnd: () => void;
   readonly note: (note: Note) => void;
   /** Default: not traced. */
   readonly trace?: ProposerTrace;
-  /** An invariant broke: the process must end. */
+  /** Called when an invariant is broken. The process must end. */
   readonly onFatal: (error: unknown) => void;
 }
 
-/** Between ticks while something waits. Otherwise there is one for each heartbeat. */
+/** Milliseconds between ticks while a timeout is pending. Otherwise there is one tick per heartbeat. */
 const TICK_MS = 25;
-/** Well below the time after which a learner takes a proposer for silent. Milliseconds. */
+/**
+ * Milliseconds for which answers that are not urgent are batched. This is well below the time after which a learner
+ * considers a proposer dead.
+ */
 const GATHER_MS = 50;
 
 export class ProposerNode {
@@ -93,9 +96,11 @@ export class ProposerNode {
   readonly #timing: Timing;
   readonly #delays: Delays;
   readonly #ticker: Ticker;
-  /** What is to be done when the machine has taken each new configuration. */
+  /**
+   * One callback for each pending change of configuration. Each runs when the core has switched to that configuration.
+   */
   readonly #onConfigured: (() => void)[] = [];
-  /** What the machine adds to its time limits. */
+  /** The extensions that the core currently adds to its timeouts. */
   #slack: Slack = { roundMs: 0, silenceMs: 0 };
   #gapFillAt = -Infinity;
   readonly #afterTurn: (() => void)[] = [];
@@ -131,20 +136,20 @@ export class ProposerNode {
     this.#inbox.post(event);
   }
 
-  /** Calls back once when the present turn ends, so that its answers can leave together. */
+  /** Calls back once at the end of the current turn, so that the turn's answers can be sent together. */
   afterTurn(callback: () => void): void {
     this.#afterTurn.push(callback);
   }
 
-  /** Calls back after a moment in which answers gather that nobody waits for. */
+  /** Calls back after `GATHER_MS`, so that answers that are not urgent can be batched. */
   later(callback: () => void): void {
     this.#ports.clock.after(GATHER_MS, callback);
   }
 
   /**
-   * Goes on in a newer configuration (R17). From this call on, post nothing from the acceptors of the one before. When
-   * `connect` is called, `toAcceptor` must send to the new ones, and their messages may be posted. Never call it twice
-   * for one configuration: ballots may be used again afterwards (R2).
+   * Switches to a newer configuration (R17). After this call, post no more messages from the previous acceptors. Once
+   * `connect` is called, `toAcceptor` must send to the new acceptors, and their messages may be posted. Never call this
+   * twice for one configuration: ballots could then be used again (R2).
    */
   reconfigure(quorum: QuorumSystem, connect: () => void): void {
     this.#onConfigured.push(() => {
@@ -177,7 +182,10 @@ export class ProposerNode {
     return this.#timing.roundMs + this.#slack.roundMs;
   }
 
-  /** Whether the machine needs the next tick soon shows at the end of its turn. */
+  /**
+   * Runs one tick. It always returns false to the `Ticker`, because only the end of the turn shows whether the core
+   * needs the next tick soon.
+   */
   #tick(): boolean {
     this.#followDelays();
     this.intake.tick(2 * this.#roundMs);
@@ -194,8 +202,9 @@ export class ProposerNode {
   }
 
   /**
-   * While the window is full, the votes that a learner misses are mostly just late, and filling its gap would fetch the
-   * values from all acceptors and send them to all again. So one request is taken in a round. The learner asks again.
+   * Whether to accept a learner's request to finish slots. While the window is full, the missing votes are usually just
+   * late, and finishing would fetch the values from all acceptors and send them out again. So only one request is
+   * accepted per round timeout; the learner repeats the others.
    */
   #takesGapFill(): boolean {
     const now = this.#ports.clock.now();

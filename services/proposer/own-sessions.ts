@@ -1,10 +1,10 @@
 /**
- * The sessions in which this proposer proposes for callers without a session: one per log. A session is opened through
- * the log when it is first needed. When it has expired, the proposer opens another one under a new client id.
+ * The sessions that this proposer opens on behalf of callers without a session, one per log. A session is opened
+ * through the log when it is first needed. When it has expired, the proposer opens another one under a new client id.
  *
- * Proposals get sequence numbers round robin between their callers, and at most a window of numbers is in use. A number
- * is acknowledged as soon as its proposal is answered, because it is never retried. Values that one caller sends at
- * the same time go on as one proposal.
+ * Sequence numbers are assigned round robin between callers, and at most one session window of them is in use. A number
+ * is acknowledged as soon as its proposal is answered, because it is never retried. Values that one caller sends at the
+ * same time are combined into one proposal.
  */
 import { Batch } from '../../shared/base/batch.ts';
 import { SESSION_OVER } from '../../shared/base/errors.ts';
@@ -31,19 +31,22 @@ export interface OwnSessionPorts {
   readonly intake: Intake;
   readonly requestAges: RequestAges;
   readonly clock: Clock;
-  /** Runs the callback once, after all calls that are at hand. */
+  /** Runs the callback once, after all calls that have already arrived were handled. */
   readonly soon: (callback: () => void) => void;
   /** Generates a random client id: 32 hex digits. */
   readonly newId: () => string;
-  /** How long it may take to open a session. Milliseconds. */
+  /** The timeout for opening a session, in milliseconds. */
   readonly openMs: number;
 }
 
 /** How many logs may have a session. Above that, the oldest idle session is dropped. */
 const LOGS_MAX = 10_000;
-/** How often a proposal may meet an expired session before it is refused. */
+/** Maximum number of times that a proposal moves to a new session because its session has ended. */
 const TRIES_MAX = 3;
-/** Values that go on together have the earliest of their deadlines, each within so much of the first. Milliseconds. */
+/**
+ * Values are combined only if their deadlines are within this many milliseconds of the first value's. The proposal gets
+ * the earliest deadline.
+ */
 const DEADLINE_SPREAD_MS = 20;
 
 interface Job {
@@ -66,7 +69,7 @@ export class OwnSessions {
     this.#ports = ports;
   }
 
-  /** Proposals that wait for a sequence number. */
+  /** The number of proposals that wait for a sequence number. */
   get waiting(): number {
     let waiting = 0;
     for (const session of this.#byLog.values()) waiting += session.waiting;
@@ -113,7 +116,7 @@ export class OwnSessions {
   }
 }
 
-/** The session has ended. These proposals continue in another one. */
+/** Called when a session has ended, with the proposals that must continue in a new session. */
 type OnEnded = (jobs: readonly Job[]) => void;
 
 type State =
@@ -129,14 +132,15 @@ class OwnSession {
   #next = 1;
   #floor = 0;
   #isPumpDue = false;
-  /** Answered numbers above the floor. */
+  /** The sequence numbers above `#floor` that have been answered. All numbers up to `#floor` are acknowledged. */
   readonly #answered = new Set<number>();
 
   constructor(log: string, protocol: Job['protocol'], ports: OwnSessionPorts, onEnded: OnEnded) {
     this.#log = log;
     this.#ports = ports;
     this.#onEnded = onEnded;
-    // Each session needs a new client id. Under the old one, the log may have a session whose numbers are used already.
+    // Use a new client id for each session. Under an old id, the log may still have a session whose sequence numbers
+    // are already used.
     this.#client = RESERVED_CLIENT_PREFIX + ports.newId().slice(RESERVED_CLIENT_PREFIX.length);
     const entries = Batch.of([encodeEntry(sessionOpening(this.#client))]);
     ports.intake.submit({ log, entries, protocol, retry: false, timeoutMs: ports.openMs }, (answer) => {
@@ -165,8 +169,8 @@ class OwnSession {
   tick(): void {
     if (this.#waiting.length === 0) return;
     const now = this.#ports.clock.now();
-    // Deadlines are almost in the order of arrival. A proposal with an earlier deadline waits until those of its caller
-    // before it have ended.
+    // Check only the front of each caller's queue, because deadlines are almost in order of arrival. A proposal with an
+    // earlier deadline expires once those ahead of it have ended.
     for (const job of this.#waiting.drain(({ deadline }) => deadline <= now)) {
       const what =
         this.#state.kind === 'opening'
@@ -183,7 +187,8 @@ class OwnSession {
       return;
     }
     this.#state = { kind: 'ended' };
-    // They were not sent, so their outcome is known.
+    // The waiting proposals were never sent, so their outcome is `none`, whatever happened to the opening of the
+    // session.
     for (const job of this.#waiting.drain()) finish(job, { ...answer, outcome: 'none' });
     this.#onEnded([]);
   }
@@ -231,7 +236,8 @@ class OwnSession {
     for (let at = 0; at < jobs.length; at++) {
       const job = jobs[at] as Job;
       const answer = answerAt(whole, at);
-      // If the log is stopped, opening the next session fails with the reason.
+      // A stopped log gives the same code as an expired session. In that case, opening the next session fails with the
+      // real reason.
       const isOver = answer.kind === 'refused' && SESSION_OVER.has(answer.code);
       hasEnded ||= isOver;
       // Only a proposal that had no effect may be sent in another session (R12).
@@ -243,7 +249,7 @@ class OwnSession {
     else this.#pump();
   }
 
-  /** These proposals, and all that wait, continue in another session. */
+  /** Ends the session. The proposals in `again` and all waiting ones continue in a new session. */
   #end(again: readonly Job[]): void {
     this.#state = { kind: 'ended' };
     this.#onEnded([...again, ...this.#waiting.drain()]);
@@ -269,7 +275,7 @@ function isPlain({ protocol, onProgress }: Job): boolean {
   return protocol === 'multi' && onProgress === undefined;
 }
 
-/** The calls of values that go on together. */
+/** The calls whose values were combined into one proposal. It counts as cancelled only when all of them are. */
 class Callers implements Origin {
   readonly source: Origin['source'];
   readonly #jobs: readonly Job[];

@@ -1,7 +1,7 @@
 /**
- * Streams of proposals: many in a message, pipelined, all of one session. The values of a message stay together up
- * to their answer, and the answers of a turn leave together, as ranges. A message keeps its permit until all its
- * proposals are answered, and a client that does not read its answers is not read from (R14).
+ * Serves a stream of pipelined proposals, all of one session and many per message. The values of a message are proposed
+ * together, and the answers of one turn are sent together as ranges. R14: a message holds its memory permit until all
+ * its proposals are answered, and the stream is paused while the client does not read its answers.
  */
 import { copyOf } from '../../shared/base/bytes.ts';
 import { SynodError, shortened } from '../../shared/base/errors.ts';
@@ -32,13 +32,14 @@ import type { ProposerNode } from './node.ts';
 import { audit, checkProposing, leaderElsewhere, Propose } from './propose.ts';
 import type { ProposePorts } from './propose.ts';
 
-/** Proposals of one stream that wait for an answer. A correct client stays within the session window. */
+/** Maximum number of unanswered proposals on one stream. A correct client stays within the session window. */
 const UNANSWERED_MAX = 4 * LIMITS.sessionWindow;
 /**
- * Lists of proposals in one message, which is handled in one step. Thousands would keep a leader from its heartbeats.
+ * Maximum number of proposal lists in one message. A message is handled without yielding, so thousands of lists would
+ * delay a leader's heartbeats.
  */
 const LISTS_MAX = 256;
-/** If more bytes wait for a client, it gets answers, but no progress. */
+/** While more than this many bytes are unsent to a client, it gets answers but no progress reports. */
 const PROGRESS_BYTES_MAX = 1024 * 1024;
 
 interface Answered {
@@ -55,7 +56,10 @@ interface Session {
 
 type State =
   | { readonly kind: 'new' }
-  /** Proposals that arrive before the session is open wait for it; without a session, the stream has closed. */
+  /**
+   * Proposals that arrive while the session is being opened are deferred. Their callbacks get undefined if the stream
+   * closes first.
+   */
   | { readonly kind: 'opening'; readonly deferred: ((session: Session | undefined) => void)[] }
   | ({ readonly kind: 'open' } & Session)
   | { readonly kind: 'closed' };
@@ -65,15 +69,18 @@ export class ProposeStream implements Listener<ProposeStreamRequest> {
   readonly #ports: ProposePorts;
   readonly #stream: Stream<ProposeStreamResponse>;
   #state: State = { kind: 'new' };
-  /** As the hello names it. */
+  /** The name of the log, from the stream's hello message. */
   #log = '';
-  /** It is set if the caller is a learner, which waits for the votes. It needs the slots only if those do not come, so it is not woken for each. */
+  /**
+   * The caller's `learnerBit` if it is a learner. A learner gets its results from the acceptors' votes, and needs this
+   * stream's answers only if those are lost, so its answers are batched.
+   */
   #awaitedBy: number | undefined;
   #isFlushDue = false;
-  /** Not sent yet. */
+  /** The answers and progress reports that have not been sent yet. */
   #answers: Answered[] = [];
   #progress: WireProgress[] = [];
-  /** The client has been told that some progress is missing. */
+  /** Whether the client has been notified that progress reports were dropped. */
   #hasReportedDrop = false;
   #unanswered = 0;
   #hasEnded = false;
@@ -85,8 +92,8 @@ export class ProposeStream implements Listener<ProposeStreamRequest> {
     stream.onDrain = () => {
       stream.resume();
     };
-    // Proposals in flight continue. This stream no longer reports them, but the client can retry them under the same
-    // ids.
+    // Proposals in flight continue after a cancellation. This stream drops their answers, but the client can retry them
+    // under the same ids.
     stream.onCancelled(() => {
       this.#enter({ kind: 'closed' });
     });
@@ -126,7 +133,7 @@ export class ProposeStream implements Listener<ProposeStreamRequest> {
     const { expected, newId, timeoutMs } = this.#ports;
     const hello = readProposeStreamHello(message.hello);
     checkProposing(hello.header, expected, this.#stream);
-    // A copy: a view would keep its whole message.
+    // Copy the client's key, because a view would keep the whole message in memory.
     const key =
       hello.client === undefined
         ? bytesOf(newId() + newId(), CLIENT_KEY_BYTES, 'client')
@@ -148,7 +155,10 @@ export class ProposeStream implements Listener<ProposeStreamRequest> {
       );
   }
 
-  /** `key`: what the caller must send to continue the session. */
+  /**
+   * Sends the welcome message and opens the stream. `key` is what the caller must send to resume this session on
+   * another stream.
+   */
   #welcome(open: Session, key: Uint8Array): void {
     const leader = this.#ports.leaderOf(open.log);
     const leaderAddress = leaderElsewhere(leader, this.#ports);
@@ -165,7 +175,10 @@ export class ProposeStream implements Listener<ProposeStreamRequest> {
     for (const propose of deferred) propose(state.kind === 'open' ? state : undefined);
   }
 
-  /** Undefined if the proposals are refused. */
+  /**
+   * Validates a list of proposals and counts it as unanswered. If it is refused, sends the refusal and returns
+   * undefined.
+   */
   #take(proposals: Proposals): ValidatedProposals | undefined {
     const { payloads, firstSequence, retry } = proposals;
     const count = payloads.length;
@@ -180,7 +193,7 @@ export class ProposeStream implements Listener<ProposeStreamRequest> {
       this.#unanswered += count;
       return demand;
     } catch (error) {
-      // A refusal needs sequence numbers; without them the stream ends.
+      // A refusal identifies proposals by sequence number. If the number itself is invalid, fail the whole stream.
       if (!(error instanceof SynodError) || firstSequence < 1) throw error;
       // R15: an earlier attempt may have taken effect.
       const outcome = retry ? 'unknown' : error.outcome;
@@ -274,7 +287,7 @@ export class ProposeStream implements Listener<ProposeStreamRequest> {
   }
 }
 
-/** Joins neighbouring answers of the same kind to ranges. */
+/** Merges consecutive answers with the same outcome into ranges. */
 function rangesOf(
   answers: readonly Answered[],
   addressOf: (proposer: number) => string | undefined,

@@ -1,4 +1,6 @@
-/** The calls of clients that are no streams of proposals: one proposal, a session, a move of leadership. */
+/**
+ * Handles the client calls other than proposal streams: a single proposal, opening a session, and moving a leadership.
+ */
 import { Batch, bytesEqual } from '../../shared/base/batch.ts';
 import type { Clock } from '../../shared/base/clock.ts';
 import { SynodError } from '../../shared/base/errors.ts';
@@ -31,10 +33,10 @@ import type { OnProgress, Origin } from './intake.ts';
 import type { ProposerNode } from './node.ts';
 import type { OwnAnswer } from './own-sessions.ts';
 
-/** What the calls and streams of clients need beside the node. */
+/** What the handlers of client calls and streams need in addition to the node. */
 export interface ProposePorts {
   readonly expected: Expected;
-  /** This proposer's number. */
+  /** This proposer's id. */
   readonly self: number;
   readonly log: Log;
   readonly clock: Clock;
@@ -42,13 +44,13 @@ export interface ProposePorts {
   readonly newId: () => string;
   /** host:port of a proposer. */
   readonly addressOf: (proposer: number) => string | undefined;
-  /** The leader to which the client of a stream is sent. */
+  /** Returns the leader that the client of a stream should connect to, if one is known. */
   readonly leaderOf: (log: string) => number | undefined;
-  /** The number of the acceptor at a position of the configuration. */
+  /** Returns the id of the acceptor at a position of the configuration. */
   readonly acceptorAt: (position: number) => number;
-  /** Whether a log exists; undefined if too few acceptors answer within so many milliseconds. */
+  /** Resolves to whether a log exists, or to undefined if too few acceptors reply within `timeoutMs`. */
   readonly knowsLog: (log: string, timeoutMs: number) => Promise<boolean | undefined>;
-  /** Milliseconds for proposals on streams, whose callers give no deadline. */
+  /** The timeout in milliseconds for proposals on streams, whose callers give no deadline. */
   readonly timeoutMs: number;
 }
 
@@ -64,29 +66,32 @@ export class RefusedError extends SynodError {
 }
 
 /**
- * A proposal is answered so long before the caller's deadline, because the proposer's own answer reports the outcome.
- * Milliseconds.
+ * A proposal times out this many milliseconds before the caller's deadline, so that the caller gets the proposer's
+ * error, which states the outcome.
  */
 const MARGIN_MS = 50;
 
-/** How long a proposal may take: a little less than the caller waits. */
+/** Returns the timeout for a call's proposal, which is slightly shorter than the caller's. */
 function timeoutOf({ timeoutMs }: Call): number {
   return Math.max(1, timeoutMs - Math.min(MARGIN_MS, timeoutMs / 4));
 }
 
-/** For methods that only clients may call. A client need not name itself. */
+/** Checks the header of a call that only clients may make. A client need not identify itself. */
 export function checkClient(header: Header, expected: Expected, call: Pick<Call, 'caller'>): void {
   checkHeader(header, expected, ['client'], call);
 }
 
-/** For proposals. The codec has checked that a learner proposes to state machines only. */
+/**
+ * Checks the header of a proposal, which a client or a learner may send. The codec has already checked that a learner
+ * proposes only to state machines.
+ */
 export function checkProposing(header: Header, expected: Expected, call: Pick<Call, 'caller'>): void {
   checkHeader(header, expected, ['client', 'learner'], call);
 }
 
 /**
- * Learners propose these commands for operators. A proposer cannot tell whether an operator asked, so it records which
- * learner did.
+ * Writes an audit line for a proposal to the retention log or the log of stores. Learners propose these commands on
+ * behalf of operators. A proposer cannot verify that an operator asked, so it records which learner did.
  */
 export function audit(ports: ProposePorts, log: string, call: Pick<Call, 'caller' | 'peer'>): void {
   if (log !== RETENTION_LOG && log !== STORES_LOG) return;
@@ -97,7 +102,7 @@ export function audit(ports: ProposePorts, log: string, call: Pick<Call, 'caller
 export class Propose {
   readonly #node: ProposerNode;
   readonly #ports: ProposePorts;
-  /** Answers that leave together mostly have one ballot and one client. */
+  /** These cache their last conversion, because consecutive answers mostly have the same ballot and client. */
   readonly #wireBallot = withLast(writeBallot);
   readonly #wireClient = withLast((client: string) => bytesOf(client, ID_BYTES, 'client'));
 
@@ -137,7 +142,10 @@ export class Propose {
     return this.#responseOf(demand, this.#chosen(await ask(encodeCommands(place, [payload]))), place);
   }
 
-  /** The same, with progress until the answer. One proposal causes few progress messages, so they need no limit. */
+  /**
+   * Like `propose`, but streams progress reports until the answer. One proposal causes few reports, so they need no
+   * flow control.
+   */
   async proposeWithProgress(
     request: ProposeWithProgressRequest,
     stream: Stream<ProposeWithProgressResponse>,
@@ -168,7 +176,8 @@ export class Propose {
     isOrdered = false,
   ): Promise<number> {
     const entries = Batch.of([encodeEntry(sessionOpening(client, isOrdered))]);
-    // A second attempt finds the session that the first one opened, so it need not be marked as a retry.
+    // Opening a session is idempotent, because a second attempt finds the first one's session. So it is never marked as
+    // a retry.
     return this.#chosen(await this.#node.intake.ask({ log, entries, protocol, retry: false, timeoutMs, origin })).slot;
   }
 
@@ -193,7 +202,9 @@ export class Propose {
     return { from, leader: to, ballot: ballot === undefined ? undefined : writeBallot(ballot) };
   }
 
-  /** A move sends a Prepare, which creates the log permanently. So a mistyped name must be refused before. */
+  /**
+   * Throws unless the log exists. A move sends a Prepare, which would create a log with a mistyped name permanently.
+   */
   async #requireLog(log: string, timeoutMs: number): Promise<void> {
     const known = await this.#ports.knowsLog(log, timeoutMs);
     if (known === true) return;
@@ -243,8 +254,8 @@ export class Propose {
 }
 
 /**
- * host:port of the leader, so that the caller can go there. Empty if this proposer leads, or if the leader is not
- * known.
+ * Returns the leader's host:port, to which the caller can redirect. Empty if this proposer leads or the leader is
+ * unknown.
  */
 export function leaderElsewhere(
   leader: number | undefined,
@@ -253,7 +264,7 @@ export function leaderElsewhere(
   return leader === undefined || leader === self ? '' : (addressOf(leader) ?? '');
 }
 
-/** The same function, which keeps its last result. */
+/** Wraps `convert` with a cache of its last argument and result. */
 function withLast<From, To>(convert: (from: From) => To): (from: From) => To {
   let last: { readonly from: From; readonly to: To } | undefined;
   return (from) => {

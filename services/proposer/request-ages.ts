@@ -1,16 +1,16 @@
-/** Tells which request ids of a log are old enough to be forgotten. It needs only this process's own steady clock. */
+/** Works out which request ids of a log are old enough to expire, using only this process's monotonic clock. */
 import { BoundedMap } from '../../shared/base/bounded-map.ts';
 import type { Clock } from '../../shared/base/clock.ts';
 import type { Answer } from '../../shared/paxos/peers.ts';
 
-/** All slots below this one were chosen at that time. */
+/** A record that all slots below `below` were already chosen at time `at`. */
 interface Mark {
   readonly below: number;
   readonly at: number;
 }
 
 const MARKS_PER_LIFETIME = 30;
-/** If the marks of a log are evicted, its ids only last longer. */
+/** Maximum number of logs with marks. Evicting a log's marks is safe: its request ids just expire later. */
 const LOGS_MAX = 10_000;
 
 export class RequestAges {
@@ -23,7 +23,7 @@ export class RequestAges {
     this.#lifetimeMs = lifetimeMs;
   }
 
-  /** The ids in all slots below the result have had their lifetime. */
+  /** Returns a slot such that all request ids in lower slots have reached their lifetime. */
   expiredBelow(log: string): number {
     const marks = this.#marks.get(log) ?? [];
     const last = marks.findLastIndex(({ at }) => this.#clock.now() - at >= this.#lifetimeMs);
@@ -32,7 +32,10 @@ export class RequestAges {
     return (marks[0] as Mark).below;
   }
 
-  /** Takes the answer to a proposal with a request id. A refusal counts too, or a log that is full would stay so. */
+  /**
+   * Records a mark from the answer to a proposal with a request id. Refusals count too: a log that is full of ids
+   * refuses every new one, and would otherwise never expire any.
+   */
   note(log: string, answer: Answer): void {
     const below = answer.kind === 'chosen' ? answer.slot + 1 : answer.chosenBelow;
     if (below === undefined) return;

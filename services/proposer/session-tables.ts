@@ -15,26 +15,26 @@ import type { SessionsResponse } from '../../shared/wire/gen/synod/v1/learner_se
 import { createAdmission } from './admission.ts';
 
 /**
- * Every load has a permit for so many bytes. Only larger tables need one of their own, so they never keep the small
- * ones out.
+ * The bytes that every load reserves. A larger table also needs a permit from a separate budget, so large tables never
+ * starve small ones.
  */
 export const SMALL_TABLE_BYTES = 256 * 1024;
-/** Logs whose failed loads are remembered. */
+/** Maximum number of logs whose failed loads are remembered. */
 const FAILED_MAX = 1_000;
 
 export interface Table {
-  /** It covers all slots below. */
+  /** The table covers all slots below this one. */
   readonly next: number;
   readonly bytes: Uint8Array;
 }
 
 export interface TableRequest {
   readonly log: string;
-  /** The learner must have applied all slots below. */
+  /** The learner must have applied all slots below this one. */
   readonly slot: number;
   readonly timeoutMs: number;
   readonly abort: AbortController;
-  /** For each learner that is asked. */
+  /** Creates a reader. Call it once for each learner that is asked. */
   readonly newReader: (learner: number) => TableReader;
 }
 
@@ -43,17 +43,17 @@ export interface TablePorts {
   readonly timing: Timing;
   readonly log: Log;
   readonly scheduler: Scheduler;
-  /** For the loads under way, and for the large tables among them. */
+  /** The memory budgets: `loads` for all running loads, and `largeTables` for tables above `SMALL_TABLE_BYTES`. */
   readonly loads: Budget;
   readonly largeTables: Budget;
-  /** Default: those of every log. */
+  /** Overrides the limits of the session table. Default: the limits that all logs use. */
   readonly limits?: SessionLimits;
   readonly post: (event: ProposerEvent) => void;
-  /** The table from any learner; `ended` if the log was ended. */
+  /** Fetches the table from any learner. Resolves to `ended` if the log was ended. */
   readonly fetch: (request: TableRequest) => Promise<Table | 'ended'>;
 }
 
-/** The time that a learner first gets to apply a slot and to answer. */
+/** Returns the initial timeout for a learner to apply a slot and reply. */
 export function readMs({ roundMs }: Timing): number {
   return 4 * roundMs;
 }
@@ -61,7 +61,7 @@ export function readMs({ roundMs }: Timing): number {
 export class SessionTables {
   readonly #ports: TablePorts;
   readonly #loads = new Map<string, { readonly slot: number; readonly abort: AbortController }>();
-  /** The next attempt of each log whose last one failed. */
+  /** For each log whose last load failed: the timeout and the earliest start of the next attempt. */
   readonly #failed = new Map<string, { readonly timeoutMs: number; readonly notBefore: number }>();
 
   constructor(ports: TablePorts) {
@@ -69,12 +69,12 @@ export class SessionTables {
   }
 
   /**
-   * Posts the table of a log once a learner has applied all slots below `slot`. The machine asks again while it needs
-   * the table.
+   * Loads the log's table from a learner that has applied all slots below `slot`, and posts it to the core. A failed
+   * load is not retried here, because the core keeps asking while it needs the table.
    */
   load(log: string, slot: number): void {
     const { clock, loads, limits } = this.#ports;
-    // A new log has no slots below 0: its session table is empty.
+    // The table before slot 0 is empty, so no learner is needed.
     if (slot === 0) return this.#post(log, new Sessions(limits));
     const running = this.#loads.get(log);
     if (running?.slot === slot || clock.now() < (this.#failed.get(log)?.notBefore ?? -Infinity)) return;
@@ -111,7 +111,7 @@ export class SessionTables {
         post({ kind: 'log-ended', log });
         return;
       }
-      // A table near the limits takes seconds to read.
+      // Decode in slices of the scheduler, because a table near the size limit takes seconds.
       const sessions = await scheduler.run('member', log, Sessions.importInSteps(table.bytes, limits));
       if (sessions.next !== table.next)
         throw new SynodError('DATA_LOSS', `it is at slot ${sessions.next}, and not at ${table.next} as said`);
@@ -135,15 +135,16 @@ export class SessionTables {
     const { clock, timing } = this.#ports;
     if (this.#failed.size >= FAILED_MAX) this.#failed.clear();
     this.#failed.set(log, {
-      // A large table takes longer, and each attempt costs the learners the same work.
+      // Double the timeout after a timeout. A large table needs longer, and each attempt costs the learners the same
+      // work.
       timeoutMs: code === 'DEADLINE_EXCEEDED' ? Math.min(timing.stallMs, 2 * timeoutMs) : timeoutMs,
-      // A refusal comes at once, and the machine asks several times a second.
+      // Back off after a refusal for lack of memory. Refusals come at once, and the core asks several times a second.
       notBefore: code === 'RESOURCE_EXHAUSTED' ? clock.now() + readMs(timing) : -Infinity,
     });
   }
 }
 
-/** One table from one learner. Close it in any case, once the table is no longer used. */
+/** Assembles one table from the chunks that one learner sends. Always call `close` when done, to release its memory. */
 export class TableReader {
   readonly #memory: Budget;
   readonly #learner: string;
@@ -159,7 +160,8 @@ export class TableReader {
   }
 
   /**
-   * Throws RESOURCE_EXHAUSTED if there is no memory for the table now, and DATA_LOSS if it is not as its learner says.
+   * Adds a chunk. Throws RESOURCE_EXHAUSTED if there is no memory for the table now, and DATA_LOSS if its length or
+   * checksum is wrong.
    */
   add(message: SessionsResponse): void {
     if (this.#isClosed) return;
@@ -174,7 +176,7 @@ export class TableReader {
     this.#isWhole = true;
   }
 
-  /** Throws DATA_LOSS if not all of it has come. */
+  /** Returns the table. Throws DATA_LOSS if it is incomplete. */
   table(): Table {
     if (this.#table === undefined || !this.#isWhole) throw this.#fault('broke off');
     return this.#table;

@@ -31,11 +31,11 @@ export interface Sums {
   readonly queued: number;
   /** Logs with proposals that wait here and that this proposer does not lead. */
   readonly leaderless: number;
-  /** Logs that it leads, and that go on without a learner. */
+  /** The number of led logs whose session table is loaded, so that they need no learner to take proposals. */
   readonly ledWithTable: number;
 }
 
-/** Over all logs that this proposer leads or tries to. */
+/** Sums up the status of all logs that this proposer leads or tries to lead. */
 export function sumsOf(machine: Proposer): Sums {
   let logs = 0;
   let inFlight = 0;
@@ -46,7 +46,7 @@ export function sumsOf(machine: Proposer): Sums {
     logs++;
     inFlight += log.inFlight;
     queued += log.queued;
-    // Of a log that another one leads nothing waits here: it is forwarded.
+    // Proposals for a log with another leader are forwarded at once, so a queue here means that the log has no leader.
     if (log.state !== 'leading' && log.queued > 0) leaderless++;
     if (log.hasTable) ledWithTable++;
   }
@@ -71,7 +71,10 @@ export function statusResponse(parts: StatusParts): ProposerServiceStatusRespons
   };
 }
 
-/** Logs in the order of their names, from the one after `after` on. `names`: those of earlier answers. */
+/**
+ * Returns one page of logs, sorted by name and starting after `request.after`. `names` caches the sort order between
+ * requests.
+ */
 export function logsResponse(
   machine: Proposer,
   request: ProposerServiceLogsRequest,
@@ -86,14 +89,14 @@ export function logsResponse(
     if (found.length > limit) break;
   }
   const logs = found.slice(0, limit).map((each) => logOf(machine, each));
-  // A log that this proposer has nothing to do with, but knows the leader of.
+  // If this proposer has no state for the requested log but knows its leader, report just the leader.
   const leader = log === '' || led || found.length > 0 ? undefined : machine.leaderOf(log);
   if (leader !== undefined)
     logs.push({ ...NOTHING_KNOWN, log, leading: Leading.LEADING_FOLLOWS, leader, ballot: undefined });
   return { logs, more: found.length > limit };
 }
 
-/** What `/status.json` says. */
+/** Builds the body of `/status.json`. */
 export function statusPage(parts: StatusParts): object {
   const { header, machine } = parts;
   const logs = [...machine.status()].slice(0, LOGS_A_PAGE).map((log) => ({

@@ -14,14 +14,14 @@ import { ACCEPTORS, acceptorAt, proposer, recordNote } from '../../shared/trace/
 import type { MachineTrace } from '../../shared/trace/role-trace.ts';
 import type { TraceDraft, Tracer } from '../../shared/trace/tracer.ts';
 
-/** Limit for forwarded proposals whose log is kept, because their answers do not name it. */
+/** Maximum number of forwarded proposals whose log name is remembered. The peer's answer does not include the name. */
 const FORWARDED_MAX = 20_000;
 
 /** What is recorded of a proposal. */
 interface Subject {
   readonly log: string;
   readonly count: number;
-  /** Of its first entry, if ids are shown. Each entry then has its own events. */
+  /** The id of the first entry, if ids are traced. Each entry then gets its own events. */
   readonly id: ProposalId | undefined;
 }
 
@@ -30,7 +30,7 @@ export class ProposerTrace implements MachineTrace<ProposerEvent, ProposerEffect
   /** The ids of the acceptors, by position. They change with the configuration. */
   acceptors: readonly number[];
   #cause = 0;
-  /** The proposals that peers have now, by the number that their answer will carry. */
+  /** The forwarded proposals, keyed by the message id that the peer's answer will carry. */
   readonly #forwarded = new Map<number, Subject>();
 
   constructor(tracer: Tracer, acceptors: readonly number[]) {
@@ -55,7 +55,7 @@ export class ProposerTrace implements MachineTrace<ProposerEvent, ProposerEffect
         return this.#sent(to === undefined ? ACCEPTORS : acceptorAt(this.acceptors, to), message);
       }
       case 'to-peer':
-        // What answers a forwarded proposal is recorded when that has ended, because the message does not name its log.
+        // The answer to a forwarded proposal does not name its log, so it is recorded from the `ended` effect instead.
         if (effect.message.kind !== 'forwarded') this.#sent(proposer(effect.to), effect.message);
         return;
       case 'note':
@@ -65,7 +65,7 @@ export class ProposerTrace implements MachineTrace<ProposerEvent, ProposerEffect
     }
   }
 
-  /** For the recent past, whether or not anybody follows. */
+  /** Adds an answer to the recent history (`Recent`), which is kept even when nobody follows the trace. */
   remember({ log, entries, via, since }: Proposal, whole: Answer): void {
     const peer = via === undefined ? undefined : proposer(via.peer);
     const { recent } = this.tracer;
@@ -75,7 +75,7 @@ export class ProposerTrace implements MachineTrace<ProposerEvent, ProposerEffect
           { kind: 'answered', log, first: answer.slot, count, word: 'chosen', peer, isRoleStep: true },
           since,
         );
-      // The refusal of a forwarded proposal is told by the proposer that the client asked.
+      // A refusal is recorded only by the proposer that the client called.
       else if (via === undefined) {
         const { client, session, sequence } = readEntryId(entries.first);
         const proposal = client === '' ? undefined : { client, session, sequence: sequence + at };
@@ -101,7 +101,10 @@ export class ProposerTrace implements MachineTrace<ProposerEvent, ProposerEffect
         });
   }
 
-  /** Reading an id costs more than the rest of the event. */
+  /**
+   * Describes a proposal for the trace. For Multi-Paxos, the id is decoded only if a follower needs it, because that
+   * costs more than the rest of the event.
+   */
   #subjectOf({ log, entries }: { log: string; entries: Batch }, protocol: Proposal['protocol'] = 'multi'): Subject {
     const id = this.tracer.wants.ids || protocol !== 'multi' ? decodeProposalId(entries.first) : undefined;
     return { log, count: entries.count, id };
@@ -152,7 +155,10 @@ export class ProposerTrace implements MachineTrace<ProposerEvent, ProposerEffect
   }
 }
 
-/** One for each entry of a proposal; without an id, one for all. */
+/**
+ * Returns the id of each of a proposal's entries. Without an id, returns a single undefined that stands for all
+ * entries.
+ */
 function idsFrom(id: ProposalId | undefined, count: number): (ProposalId | undefined)[] {
   return id === undefined ? [id] : Array.from({ length: count }, (_, at) => ({ ...id, sequence: id.sequence + at }));
 }

@@ -1,18 +1,18 @@
 /**
- * The bytes that a proposer has on their way to acceptors and peers (R14). All logs share these streams. If everything
- * that clients ask for were sent at once, it would queue there, no answer would come in time, and every log would hold
- * an election. So proposals beyond the window wait here, where no round is timed. Logs are served round robin, and so
- * are the clients of each; the proposals of one client in one log keep their order.
+ * Limits the bytes that a proposer has in flight to acceptors and peers (R14). All logs share the same streams. If
+ * every proposal were sent at once, the streams would queue up, no reply would come in time, and every log would hold
+ * an election. So proposals beyond the window wait here, where no round timeout runs. Logs are served round robin, and
+ * so are the clients of each log. The proposals of one client in one log keep their order.
  */
 import { FairQueue } from '../../shared/base/fair-queue.ts';
 import { RESERVED_LOG_PREFIX } from '../../shared/base/limits.ts';
 
 export const WINDOW_BYTES = 8 * 1024 * 1024;
-/** One log gets half of the window, so that it never holds up the others alone. */
+/** One log may use at most half of the window, so that it cannot block the others by itself. */
 const LOG_BYTES_MAX = WINDOW_BYTES / 2;
 /**
- * The proposals of a log share their messages, but each further log has its own, and perhaps an election. That counts
- * as so many bytes.
+ * The fixed bytes charged for each log with proposals in flight. Proposals of one log share their messages, but each
+ * additional log needs its own, and perhaps an election.
  */
 export const LOG_COST = 64 * 1024;
 
@@ -20,17 +20,17 @@ export interface Item {
   readonly log: string;
   readonly client: string | undefined;
   readonly bytes: number;
-  /** Of its entries. */
+  /** The number of entries in the item. */
   readonly count: number;
 }
 
 interface Lane<T> {
   readonly log: string;
   readonly waiting: FairQueue<T>;
-  /** Items that have started and are not released, and their bytes. */
+  /** The number of items that have started and are not yet released, and their bytes. */
   started: number;
   bytes: number;
-  /** What it takes of the window. */
+  /** The bytes of the window that this log currently occupies. */
   charge: number;
   progressAt: number;
 }
@@ -39,7 +39,7 @@ export class Window<T extends Item> {
   readonly #now: () => number;
   readonly #start: (item: T) => void;
   readonly #lanes = new Map<string, Lane<T>>();
-  /** The lanes that wait for the window, the next first. */
+  /** The lanes that wait only for room in the window, in the order in which they are served. */
   readonly #ready = new Set<Lane<T>>();
   #used = 0;
   #waiting = 0;
@@ -50,7 +50,7 @@ export class Window<T extends Item> {
     this.#start = start;
   }
 
-  /** Entries. */
+  /** The number of entries in all waiting items. */
   get waiting(): number {
     return this.#waiting;
   }
@@ -69,7 +69,7 @@ export class Window<T extends Item> {
     this.#serve(lane);
   }
 
-  /** An item that has started has its answer. */
+  /** Frees the bytes of a started item once it has been answered. */
   release({ log, bytes }: T): void {
     const lane = this.#lanes.get(log);
     if (lane === undefined) return;
@@ -80,7 +80,7 @@ export class Window<T extends Item> {
     if (this.#waiting > 0) this.#serve(lane);
   }
 
-  /** Takes out the waiting items that meet the condition. */
+  /** Removes and returns the waiting items that match `isMet`. */
   withdraw(isMet: (item: T) => boolean): T[] {
     const items: T[] = [];
     if (this.#waiting === 0) return items;
@@ -93,8 +93,8 @@ export class Window<T extends Item> {
   }
 
   /**
-   * A log without an answer for so long is stuck, and what it has started is no longer in the streams. Others take its
-   * part. Idle logs are forgotten here, and not between two of their items.
+   * Frees the window share of each log that has had no answer for `ms` milliseconds. Such a log is stuck, and its bytes
+   * have long left the streams. Idle lanes are also deleted here, rather than each time one runs empty.
    */
   unchargeStuck(ms: number): void {
     const now = this.#now();
@@ -115,7 +115,7 @@ export class Window<T extends Item> {
     for (const lane of this.#ready) {
       if (this.#used >= WINDOW_BYTES) return;
       this.#ready.delete(lane);
-      // Small values start together, and so make one batch.
+      // Start up to `LOG_COST` bytes per turn, so that small values start together and form one batch.
       this.#beginUpTo(lane, LOG_COST);
       this.#review(lane);
     }
@@ -149,7 +149,10 @@ export class Window<T extends Item> {
   }
 }
 
-/** Synod's own logs are few, and leases depend on them. Each has the limit of one log, beside the window. */
+/**
+ * Whether the lane is one of Synod's internal logs, which do not count against the window: they are few, and leases
+ * depend on them. The limit per log still applies.
+ */
 function isExempt({ log }: Lane<unknown>): boolean {
   return log.startsWith(RESERVED_LOG_PREFIX);
 }

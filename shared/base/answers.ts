@@ -1,12 +1,13 @@
 /**
- * A small request may have a large answer, and the server counts an answer only once it is made. So whoever makes
- * answers waits while their share is full (R14). A slow reader then slows others down, and loses nothing.
+ * Backpressure for responses (R14). A small request can have a large response, and the server counts a response only
+ * once it exists. So code that builds responses waits while their memory budget is full. A slow reader then slows
+ * others down, but loses nothing.
  */
 import { messageOf } from './errors.ts';
 import type { Budget } from './budget.ts';
 import type { Scheduler } from './scheduler.ts';
 
-/** What work that had to wait may add to the answers, roughly. */
+/** The bytes reserved for a piece of work that had to wait: a rough estimate of the responses that it will build. */
 export const ANSWER_BYTES = 1024 * 1024;
 
 export interface Answering {
@@ -14,15 +15,16 @@ export interface Answering {
   readonly scheduler: Scheduler;
 }
 
-/** Does short work that makes answers, at once or later. Clients that wait are served round robin. */
+/** Runs short work that builds responses, as soon as their budget has room. Waiting clients are served round robin. */
 export function whenAnswersFit({ answers, scheduler }: Answering, client: string, work: () => void): void {
   scheduler.do('client', client, () => {
     if (!answers.isFull) return work();
     answers.take(client, Math.min(ANSWER_BYTES, answers.max / 8), (permit) => {
-      // Not within the work that has freed capacity.
+      // This callback runs inside the code that released a permit, so defer the work.
       scheduler.afterTick(() => {
         scheduler.do('client', client, () => {
-          // By then the answer has reached the server, also through promises.
+          // Release the reservation after this tick. By then the server counts the response itself, even if it arrived
+          // through promises.
           scheduler.afterTick(() => permit.release());
           work();
         });
@@ -31,7 +33,7 @@ export function whenAnswersFit({ answers, scheduler }: Answering, client: string
   });
 }
 
-/** The same for one answer. */
+/** Like `whenAnswersFit`, for a single response that is returned as a promise. */
 export function answerWhenItFits<T>(ports: Answering, client: string, make: () => T): Promise<T> {
   return new Promise((resolve, reject) => {
     whenAnswersFit(ports, client, () => {

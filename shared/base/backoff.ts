@@ -1,8 +1,8 @@
 import type { Random } from './clock.ts';
 
 /**
- * Waits between tries: each a random time up to a bound that doubles from `minMs` to `maxMs` (full jitter), so that those who
- * lost the same peer do not all come back in the same moment.
+ * Exponential backoff with full jitter: each delay is random, up to a bound that doubles from `minMs` to `maxMs`. The
+ * jitter keeps clients that lost the same peer from all returning at the same moment.
  */
 export class Backoff {
   readonly #minMs: number;
@@ -23,7 +23,7 @@ export class Backoff {
     return this.#random.next() * bound;
   }
 
-  /** A try succeeded: the next failure begins with short waits again. */
+  /** Call this after a success, so that the next failure starts with short delays again. */
   reset(): void {
     this.#tries = 0;
   }

@@ -52,7 +52,7 @@ export class Batch {
     const out: Uint8Array[] = [];
     for (let at = 0; at < bytes.length;) {
       const f = frame(bytes, at);
-      // `subarray` takes twice as long, and more on a Buffer.
+      // The constructor is twice as fast as `subarray`, and faster still if the bytes are a Buffer.
       out.push(new Uint8Array(buffer, byteOffset + f.start, f.end - f.start));
       at = f.end;
     }
@@ -88,14 +88,17 @@ export class Batch {
     };
   }
 
-  /** The same values, for keeping: copied if they are a small part of a frame, all of which a view would keep. */
+  /**
+   * Returns a batch that is safe to hold for long. The values are copied if they are a small part of their buffer,
+   * because a view would keep the whole buffer in memory.
+   */
   detached(): Batch {
     const { bytes } = this;
     const isMost = bytes.length > INLINE_BYTES_MAX && 2 * bytes.length >= bytes.buffer.byteLength;
     return isMost ? this : new Batch(this.count, copyOf(bytes));
   }
 
-  /** One batch of several, in their order. */
+  /** Concatenates batches in order. A single batch is returned without copying. */
   static concat(batches: readonly Batch[]): Batch {
     const only = batches[0];
     if (batches.length === 1 && only !== undefined) return only;

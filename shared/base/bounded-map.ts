@@ -1,4 +1,7 @@
-/** A map that forgets its oldest entry when it outgrows its limit. Setting a key again does not make it younger. */
+/**
+ * A map that evicts its oldest entry when it exceeds its maximum size. Setting an existing key does not refresh its
+ * age.
+ */
 export class BoundedMap<Key, Value> extends Map<Key, Value> {
   readonly #max: number;
   readonly #onEvicted: ((value: Value) => void) | undefined;

@@ -1,6 +1,7 @@
 /**
- * All the memory that load can make a process use (R14). The process has one budget, split into shares that add up. Whatever holds bytes
- * for long has a permit of one share, or takes its limit from the size of one.
+ * Accounts for all the memory that load can make a process use (R14). The process has one budget, which is divided into
+ * shares. Code that holds bytes for long either takes a permit from a share, or derives its own limit from a share's
+ * size.
  */
 import { assert } from './assert.ts';
 import type { Clock } from './clock.ts';
@@ -21,19 +22,21 @@ export class Permit {
     return this.#bytes;
   }
 
-  /** Counts so many more bytes, which are in memory already. Does nothing once the permit is released. */
+  /**
+   * Adds `bytes` that are already in memory, even beyond the budget's limit. Does nothing once the permit is released.
+   */
   grow(bytes: number): void {
     if (this.#bytes === 0 || bytes === 0) return;
     this.#bytes += bytes;
     this.#giveBack(-bytes);
   }
 
-  /** Gives so many of its bytes back, fewer than it has. */
+  /** Returns `bytes` to the budget. They must be fewer than the permit holds. */
   shrink(bytes: number): void {
     this.grow(-bytes);
   }
 
-  /** A second call does nothing. */
+  /** Returns all bytes to the budget. A second call does nothing. */
   release(): void {
     const bytes = this.#bytes;
     this.#bytes = 0;
@@ -43,7 +46,7 @@ export class Permit {
 
 interface Waiter {
   readonly bytes: number;
-  /** Undefined once the waiter has given up. */
+  /** Undefined once the waiter has cancelled. */
   onGranted: ((permit: Permit) => void) | undefined;
 }
 
@@ -66,7 +69,7 @@ export class Budget {
     this.#shortage = new Shortage(`memory for ${name}`, log, clock);
   }
 
-  /** Bytes, without those that `share` has given away. */
+  /** The limit in bytes, excluding what was split off with `share`. */
   get max(): number {
     return this.#max;
   }
@@ -75,17 +78,17 @@ export class Budget {
     return this.#used;
   }
 
-  /** Nothing is left, or somebody waits for more than is left. */
+  /** Whether the budget is used up, or a caller is waiting for a permit. */
   get isFull(): boolean {
     return this.#used >= this.#max || this.#waiting.length > 0;
   }
 
-  /** The shares of this budget and theirs, for metrics and `Status`. */
+  /** All shares of this budget, recursively, for metrics and `Status`. */
   get shares(): Budget[] {
     return this.#shares.flatMap((share) => [share, ...share.shares]);
   }
 
-  /** Gives so many of its bytes away for good, so that all shares always add up. */
+  /** Permanently moves `bytes` of this budget into a new one, so that the total of all budgets stays the same. */
   share(name: string, bytes: number): Budget {
     const share = new Budget(name, bytes, this.#log, this.#clock);
     assert(share.max <= this.#max, 'R14', () => `${this.name} has ${this.#max} bytes left, and ${name} wants ${bytes}`);
@@ -94,14 +97,20 @@ export class Budget {
     return share;
   }
 
-  /** Undefined if the bytes do not fit, or others wait. An unused budget takes one item of any size, so that none waits for ever. */
+  /**
+   * Returns a permit, or undefined if the bytes do not fit or others are waiting. An unused budget grants any size, so
+   * that an oversized item cannot wait forever.
+   */
   tryTake(bytes: number): Permit | undefined {
     if (this.#waiting.length === 0 && this.#fits(bytes)) return this.#permit(bytes);
     this.#shortage.begin({ used: this.#used, max: this.#max, setting: 'memory' });
     return undefined;
   }
 
-  /** Calls back as soon as the bytes fit, perhaps at once; waiting clients are served round robin. Returns a function that gives up waiting. */
+  /**
+   * Calls `onGranted` as soon as the bytes fit, possibly before returning. Waiting clients are served round robin.
+   * Returns a function that cancels the wait.
+   */
   take(client: string, bytes: number, onGranted: (permit: Permit) => void): () => void {
     const waiter: Waiter = { bytes, onGranted };
     const permit = this.tryTake(bytes);
@@ -134,7 +143,7 @@ export class Budget {
   };
 
   #grant(): void {
-    // A waiter may release its permit within its callback.
+    // Guard against reentry: a waiter may release its permit inside its callback.
     if (this.#isGranting) return;
     this.#isGranting = true;
     try {
@@ -150,18 +159,18 @@ export class Budget {
   }
 }
 
-/** The shares of every role. */
+/** The shares into which every role divides its memory budget. */
 export interface Memory {
   readonly all: Budget;
   /** Requests of clients, from their first byte to their answer. Counted once, by the server. */
   readonly requests: Budget;
-  /** What clients have sent of the requests that wait for a permit of `requests`. */
+  /** The bytes already received for requests that are waiting for a permit from `requests`. */
   readonly waiting: Budget;
-  /** Answers and messages that clients have not taken yet. */
+  /** Responses and stream messages that clients have not read yet. */
   readonly answers: Budget;
   /** The windows of streams between members. */
   readonly members: Budget;
-  /** What the role keeps of its own: votes, sessions, unsaved rows, caches. The role divides it further. */
+  /** The role's own data: votes, sessions, unsaved rows and caches. The role divides this share further. */
   readonly state: Budget;
 }
 

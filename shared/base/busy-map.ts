@@ -1,9 +1,9 @@
 /**
- * A map for what comes and goes with every call.
+ * A map for short-lived entries, such as one per call, that does not keep deleted values alive.
  *
- * V8 gives a `Map` a new table after many deletions. The old table keeps its entries and points to the new one. Once one table is in the old
- * generation, the collector of the young generation must keep all later ones, and with them calls that ended long ago. Here a table holds
- * only boxes, and a deletion empties its box.
+ * V8 gives a `Map` a new table after many deletions. The old table keeps its entries and points to the new one. Once
+ * one table is in the old generation, young-generation collections must keep all later tables, and with them calls that
+ * ended long ago. Here the table holds only boxes, and a deletion empties its box.
  */
 export class BusyMap<V> {
   readonly #boxes = new Map<number, { value: V | undefined }>();
@@ -20,7 +20,7 @@ export class BusyMap<V> {
     return this.#boxes.get(key)?.value;
   }
 
-  /** For a key that is not in the map. */
+  /** Adds an entry. The key must not be in the map already. */
   add(key: number, value: V): void {
     this.#boxes.set(key, { value });
   }
@@ -32,7 +32,7 @@ export class BusyMap<V> {
     return this.#boxes.delete(key);
   }
 
-  /** The oldest first. As with a `Map`, the map may change meanwhile. */
+  /** Yields the values in insertion order. As with a `Map`, entries may be added or deleted during the iteration. */
   *values(): IterableIterator<V> {
     for (const { value } of this.#boxes.values()) yield value as V;
   }

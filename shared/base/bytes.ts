@@ -1,42 +1,48 @@
 /**
- * Short byte strings, without the price of a buffer for each. JavaScript engines keep up to 64 bytes in the object itself; a longer array, and
- * the first view or `.buffer` of any, needs a buffer of its own, which takes ten times as long as writing the bytes.
+ * Helpers for short byte strings that avoid allocating an ArrayBuffer for each. JavaScript engines store up to 64 bytes
+ * in the array object itself. A longer array needs its own buffer, and so does the first view or `.buffer` of a short
+ * one; allocating that takes ten times as long as writing the bytes.
  */
 
 const BLOCK_BYTES = 32 * 1024;
-/** Longer ones are worth a buffer of their own. */
+/** Arrays longer than this get their own buffer instead of a part of the shared block. */
 const SHARED_BYTES_MAX = 8_192;
 
-/** Up to this length, an array has no buffer until somebody asks for one. */
+/**
+ * Up to this length, an array is stored inline, and gets a buffer only when code accesses `.buffer` or makes a view.
+ */
 export const INLINE_BYTES_MAX = 64;
 
-/** So many bytes are copied one by one in the time that it takes to make a view of them. */
+/** Up to this many bytes, copying in a loop is faster than creating a view for `set`. */
 const LOOP_BYTES_MAX = 96;
 
 let block = new ArrayBuffer(BLOCK_BYTES);
 let used = 0;
 
-/** Zero bytes. They share a block with others and keep all of it in memory, so this is not for what stays. */
+/**
+ * Allocates a zero-filled array for short-lived use. It is a view of a shared block, and keeps that whole block in
+ * memory.
+ */
 export function briefBytes(length: number): Uint8Array {
-  // A length that is no number must not get into `used`: all later callers, in all logs, would get empty arrays.
+  // This form of the test also catches NaN. If NaN got into `used`, all later callers would get empty arrays.
   if (!(length >= 0 && length <= SHARED_BYTES_MAX)) return new Uint8Array(length);
   if (used + length > BLOCK_BYTES) {
     block = new ArrayBuffer(BLOCK_BYTES);
     used = 0;
   }
   used += length;
-  // Several times as fast as `subarray`.
+  // The constructor is several times as fast as `subarray`.
   return new Uint8Array(block, used - length, length);
 }
 
-/** A copy that does not stay. */
+/** Copies bytes for short-lived use; see `briefBytes`. */
 export function briefCopy(bytes: Uint8Array): Uint8Array {
   const copy = briefBytes(bytes.length);
   copy.set(bytes);
   return copy;
 }
 
-/** A copy of bytes [from, to) that does not stay. */
+/** Copies the bytes [from, to) for short-lived use; see `briefBytes`. */
 export function briefPart(bytes: Uint8Array, from: number, to: number): Uint8Array {
   const part = to - from <= INLINE_BYTES_MAX ? new Uint8Array(to - from) : briefBytes(to - from);
   putPart(part, 0, bytes, from, to);
@@ -50,7 +56,10 @@ export function putPart(out: Uint8Array, at: number, bytes: Uint8Array, from: nu
   return at + to - from;
 }
 
-/** A copy in memory of its own, for what stays: a view keeps all of its message or row. `slice` copies nothing where the bytes are a Buffer. */
+/**
+ * Copies bytes into their own memory, for long-lived use: a view would keep its whole message or row alive. `slice` is
+ * no substitute, because it does not copy a Buffer.
+ */
 export function copyOf(bytes: Uint8Array): Uint8Array {
   return new Uint8Array(bytes);
 }
@@ -63,7 +72,7 @@ export function partOf(bytes: Uint8Array, from: number, to = bytes.length): Uint
   return part;
 }
 
-/** All pieces, one after the other. */
+/** Concatenates the pieces into a new array. */
 export function joined(pieces: readonly Uint8Array[]): Uint8Array {
   const out = new Uint8Array(pieces.reduce((sum, { length }) => sum + length, 0));
   let at = 0;
@@ -74,14 +83,14 @@ export function joined(pieces: readonly Uint8Array[]): Uint8Array {
   return out;
 }
 
-/** The first byte string after this one. */
+/** Returns the next byte string in lexicographic order, by appending a zero byte. */
 export function after(bytes: Uint8Array): Uint8Array {
   const next = new Uint8Array(bytes.length + 1);
   next.set(bytes);
   return next;
 }
 
-/** Writes a whole number below 2^32 in four bytes, so that byte strings are ordered by it. */
+/** Writes an integer below 2^32 as four big-endian bytes, so that the byte order matches the numeric order. */
 export function putUint32(bytes: Uint8Array, at: number, n: number): void {
   bytes[at] = n >>> 24;
   bytes[at + 1] = n >>> 16;
@@ -95,7 +104,7 @@ export function uint32At(bytes: Uint8Array, at: number): number {
   );
 }
 
-/** The same in eight bytes, for whole numbers below 2^53. */
+/** Writes an integer below 2^53 as eight big-endian bytes. */
 export function putNumber(bytes: Uint8Array, at: number, n: number): void {
   putUint32(bytes, at, Math.floor(n / 4_294_967_296));
   putUint32(bytes, at + 4, n >>> 0);
@@ -105,16 +114,20 @@ export function numberAt(bytes: Uint8Array, at: number): number {
   return uint32At(bytes, at) * 4_294_967_296 + uint32At(bytes, at + 4);
 }
 
-/** FNV-1a, as a signed number of 32 bits. Checksums on disk begin with it, so it must not change. */
+/** Computes FNV-1a as a signed 32-bit integer. Checksums on disk are built on it, so it must not change. */
 export function fnv1a(bytes: Uint8Array, from = 0, end = bytes.length): number {
   let hash = 0x811c9dc5 | 0;
   for (let at = from; at < end; at++) hash = Math.imul(hash ^ (bytes[at] as number), 0x01000193);
   return hash;
 }
 
-/** A character for each byte: such texts have the order of their byte strings, and are compared and looked up much faster. */
+/**
+ * Converts bytes to a string with one character per byte. Such strings sort like their bytes, and are much faster to
+ * compare and look up.
+ */
 export function textOfBytes(bytes: Uint8Array): string {
-  // Not spread, which takes five times as long. Engines allow some ten thousand arguments.
+  // `Reflect.apply` is five times as fast as spreading. Longer arrays are split, because engines limit the number of
+  // arguments.
   if (bytes.length <= ARGUMENTS_MAX) return Reflect.apply(String.fromCharCode, undefined, bytes) as string;
   let text = '';
   for (let at = 0; at < bytes.length; at += ARGUMENTS_MAX) text += textOfBytes(bytes.slice(at, at + ARGUMENTS_MAX));

@@ -1,10 +1,10 @@
 /**
- * What the journal needs from a disk: one flat folder of files. `platform` implements it with real files, the simulator with memory that
- * loses and tears unsynced data. Every call may fail with an error that has a `code` (`ENOSPC`, `EIO`, `ENOENT`, …). Nothing is retried
- * inside.
+ * What the journal needs from a disk: one flat directory of files. `shared/process` implements it with real files, and
+ * the simulator with memory that loses and tears unsynced data. Every call may fail with an error that has a `code`
+ * (`ENOSPC`, `EIO`, `ENOENT`, …). Implementations do not retry.
  */
 export interface Disk {
-  /** Names in the folder, sorted. */
+  /** Returns the names in the directory, sorted. */
   list(): Promise<string[]>;
   /** Opens a file. `read` can only read; `write` also writes; `create` also makes an empty file where there is none. */
   open(name: string, mode: OpenMode): Promise<DiskFile>;
@@ -12,9 +12,11 @@ export interface Disk {
   rename(from: string, to: string): Promise<void>;
   /** Removes the name. A file that is open stays readable until it is closed. Durable only after `syncDirectory`. */
   remove(name: string): Promise<void>;
-  /** Makes all creations, renames and removals in the folder durable. */
+  /** Makes all creations, renames and removals in the directory durable. */
   syncDirectory(): Promise<void>;
-  /** Space that is left; undefined if the file system does not tell. Only warnings depend on it. */
+  /**
+   * Returns the free bytes, or undefined if the file system does not report them. Only warnings depend on the result.
+   */
   readonly freeBytes?: (() => Promise<number | undefined>) | undefined;
 }
 
@@ -26,10 +28,12 @@ export interface DiskFile {
   read(offset: number, length: number): Promise<Uint8Array>;
   /** Writes all bytes or fails. After a failure, any part of them may be in the file. The buffer may be reused afterwards. */
   write(offset: number, bytes: Uint8Array): Promise<void>;
-  /** Makes the data written so far durable (fdatasync). After a failure, its state is unknown. */
+  /**
+   * Makes the data written so far durable (fdatasync). After a failure, it is unknown which of that data is on disk.
+   */
   sync(): Promise<void>;
   truncate(size: number): Promise<void>;
-  /** A second `close` does nothing. All other calls after the first fail with `EBADF`. */
+  /** Closes the file. Closing it again does nothing, and any other later call fails with `EBADF`. */
   close(): Promise<void>;
 }
 
@@ -49,7 +53,7 @@ export function isShortage(error: unknown): boolean {
   return SHORTAGES.includes(diskErrorCode(error));
 }
 
-/** True if the process lacks the right to a file or folder. */
+/** Whether the error means that the process lacks permission for a file or directory. */
 export function isDenied(error: unknown): boolean {
   return ['EACCES', 'EPERM'].includes(diskErrorCode(error));
 }

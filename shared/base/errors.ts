@@ -58,7 +58,10 @@ export function hasReason(error: unknown, ...reasons: readonly Reason[]): boolea
   return error instanceof SynodError && reasons.includes(error.reason);
 }
 
-/** The text of anything that was thrown. Never throws: a user's module may throw what has no text. */
+/**
+ * Returns the message of any thrown value. It never throws itself, even if a user's module threw a value that cannot be
+ * converted to a string.
+ */
 export function messageOf(error: unknown): string {
   try {
     const text: unknown = error instanceof Error ? error.message : error;
@@ -68,12 +71,12 @@ export function messageOf(error: unknown): string {
   }
 }
 
-/** Limit for the characters of a text for people in a status or an error. */
+/** Maximum number of characters of a message in a status or an error. */
 const TEXT_MAX = 1_024;
 
 /**
- * The beginning of a text that may quote a caller, a module or another member, and so may have any length. It never has half a surrogate
- * pair, which gRPC cannot send.
+ * Truncates a text of unbounded length, such as one that quotes a caller, a module or another member. The result has no
+ * lone surrogate, which gRPC cannot send.
  */
 export function shortened(text: string, max = TEXT_MAX): string {
   return (text.length > max ? `${text.slice(0, max - 1)}…` : text).toWellFormed();

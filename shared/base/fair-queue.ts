@@ -2,7 +2,7 @@ import { Fifo } from './fifo.ts';
 
 /** A queue that serves its clients round robin. The items of one client keep their order. */
 export class FairQueue<T> {
-  /** The client that is served next comes first. None is empty. */
+  /** The queue of each client, in the order in which the clients are served. Empty queues are removed. */
   readonly #byClient = new Map<string | undefined, Fifo<T>>();
   #length = 0;
 
@@ -22,7 +22,7 @@ export class FairQueue<T> {
     return this.#byClient.values().next().value?.peek();
   }
 
-  /** Takes that item. Its client goes to the end of the line. */
+  /** Removes and returns the next item. Its client moves to the end of the rotation. */
   shift(): T | undefined {
     if (this.#length === 0) return undefined;
     const client = this.#byClient.keys().next().value;
@@ -33,12 +33,15 @@ export class FairQueue<T> {
     return own.shift();
   }
 
-  /** Takes the next `count` items, or all if there are no more. Only those of one client keep their order. */
+  /**
+   * Removes and returns the next `count` items, or all if there are fewer. Order is guaranteed only among the items of
+   * one client.
+   */
   take(count: number): T[] {
     return count >= this.#length ? this.drain() : Array.from({ length: count }, () => this.shift() as T);
   }
 
-  /** Takes the oldest items of each client, as far as they meet the condition. Default: all. */
+  /** Removes and returns each client's leading items that match `isMet`. By default, it takes all items. */
   drain(isMet: (item: T) => boolean = () => true): T[] {
     const items: T[] = [];
     for (const [client, own] of this.#byClient) {
@@ -52,7 +55,7 @@ export class FairQueue<T> {
     return items;
   }
 
-  /** Drops the items that meet the condition, wherever they stand. Returns how many. */
+  /** Removes all items that match `isMet`, and returns their number. */
   drop(isMet: (item: T) => boolean): number {
     let count = 0;
     for (const [client, own] of this.#byClient) {

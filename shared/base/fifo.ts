@@ -21,7 +21,7 @@ export class Fifo<T> {
     if (this.#head === this.#items.length) return undefined;
     const item = this.#items[this.#head];
     this.#items[this.#head++] = undefined;
-    // A queue that has run empty may stay so for long, and there may be one for each log.
+    // Compact an empty queue sooner: it may stay empty for long, and there may be one queue for each log.
     const takenMax = this.#head === this.#items.length ? 16 : 1024;
     if (this.#head > takenMax && this.#head * 2 > this.#items.length) {
       this.#items = this.#items.slice(this.#head);
@@ -38,7 +38,7 @@ export class Fifo<T> {
     return items;
   }
 
-  /** Drops the items that meet the condition, wherever they stand. Returns how many. */
+  /** Removes all items that match `isMet`, and returns their number. */
   drop(isMet: (item: T) => boolean): number {
     const { length } = this;
     if (length > 0) this.#items = this.drain().filter((item) => !isMet(item));

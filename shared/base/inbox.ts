@@ -1,6 +1,6 @@
 /**
- * Drives a machine: events are queued and handled one after the other. When the queue is empty, the turn ends, and everything that was
- * batched is sent. Events that are caused by other events belong to the same turn.
+ * Drives a state machine: events are queued, and handled one after the other in a turn. At the end of the turn,
+ * everything that was batched is sent. Events that are posted during a turn wait for the next one.
  */
 import type { Machine, Moment } from './step.ts';
 
@@ -11,13 +11,16 @@ export interface InboxPorts {
   random(): number;
   /** Runs the callback once, after the current event. */
   soon(callback: () => void): void;
-  /** Whether a long turn may go on. Otherwise its other events wait for the next one. Default: it may. */
+  /**
+   * Whether a long turn may continue. If not, its remaining events wait for the next turn. By default, a turn is never
+   * cut short.
+   */
   hasTime?(): boolean;
   /** An invariant is broken, or an effect could not be carried out. The owner must end the process. */
   onFatal(error: unknown): void;
 }
 
-/** Between two questions for the time. */
+/** The number of events that are handled between two calls of `hasTime`. */
 const EVENTS_PER_TIME_CHECK = 64;
 
 export class Inbox<Event, Effect> {
@@ -56,14 +59,13 @@ export class Inbox<Event, Effect> {
     });
   }
 
-  /** Handles an event immediately; for the end of a turn. */
+  /** Handles an event immediately, bypassing the queue. Meant for use in `endTurn`. */
   handleNow(event: Event): void {
     if (this.#isStopped) return;
     const moment: Moment = { now: this.#ports.now(), random: this.#ports.random() };
     for (const effect of this.#machine.step(event, moment)) this.#perform(effect);
   }
 
-  /** Stops handling events. */
   stop(): void {
     this.#isStopped = true;
     this.#events = [];

@@ -1,6 +1,6 @@
 /**
- * Texts that stand for keys: nothing else is looked up or compared as fast. Unlike bytes, texts lie on the heap, so the
- * text of a long key is only its beginning and its digest.
+ * Represents keys as strings, which are the fastest type to look up and compare. Unlike bytes, strings live on the
+ * JavaScript heap, so a long key is represented by its first bytes and its SHA-256.
  */
 import { compareBytes } from './batch.ts';
 import { joined, textOfBytes } from './bytes.ts';
@@ -13,7 +13,10 @@ export interface KeyText {
   readonly text: string;
 }
 
-/** Different keys have different texts. Only `isBelow` knows their order. */
+/**
+ * Returns a string that identifies the key. Compare the order of keys with `isBelow`, because the strings of long keys
+ * do not sort correctly.
+ */
 export function textOfKey(key: Uint8Array): string {
   return textOfBytes(key.length <= WHOLE_BYTES_MAX ? key : joined([key.subarray(0, WHOLE_BYTES_MAX), sha256(key)]));
 }

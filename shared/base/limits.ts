@@ -4,39 +4,49 @@ export const LIMITS = {
   valueBytesMax: 1.5 * 1024 * 1024 + 64 * 1024,
   /** Bytes of a log's name in UTF-8. */
   logNameBytesMax: 256,
-  /** Logs of one cluster. Acceptors with a small heap take fewer (`logs.max`). */
+  /** Maximum number of logs in a cluster. Acceptors with a small heap allow fewer (`logs.max`). */
   logsMax: 100_000,
-  /** Logs in each list of a learner's status. */
+  /** Maximum number of logs in each list of a member's status. */
   statusLogsMax: 1_000,
-  /** Logs with the reserved prefix: those of probes, state machines and stores. Up to this number, `logsMax` does not refuse them. */
+  /**
+   * Maximum number of internal logs: those of probes, state machines and stores. Up to this number, they can be created
+   * even if `logsMax` is reached.
+   */
   ownLogsMax: 5_000,
-  /** Logs that were ended. A few bytes of each stay at every acceptor and learner, for ever. */
+  /** Maximum number of ended logs. Each leaves a few bytes at every acceptor and learner forever. */
   endedLogsMax: 1_000_000,
-  /** Values of one Accept. */
+  /** Maximum number of values in one Accept. */
   batchValuesMax: 1_000,
-  /** Bytes of one Accept; one value of any legal size always fits. */
+  /** Maximum bytes of values in one Accept. A single value of any legal size is always allowed. */
   batchBytesMax: 1024 * 1024,
-  /** Proposals that one leader has in flight, across all its logs. */
+  /** The default maximum number of pending proposals at one proposer, across all its logs. */
   inFlightMax: 10_000,
   /** An Accept ends at most this many slots above the watermark, because every slot below a vote must be filled eventually. */
   slotsAheadMax: 65_536,
   /** A fast Accept is at most this many slots above the greatest vote and watermark: there is no leader that would fill the gap. */
   fastSlotsAheadMax: 1_024,
-  /** The rounds of a log end here, so that the numbers after them are exact, too. */
+  /** The highest round of a ballot. It leaves headroom below 2^53, so that arithmetic on rounds stays exact. */
   roundMax: 2 ** 52,
-  /** Slots of a log are below this number, so that the numbers after them are exact, too. */
+  /** All slots are below this number. It leaves headroom below 2^53, so that arithmetic on slots stays exact. */
   slotsMax: 2 ** 52,
-  /** A store begins at this revision at the latest, so that the revisions after it are exact, too. */
+  /**
+   * The highest revision at which a store may begin. It leaves headroom below 2^53, so that later revisions stay exact.
+   */
   firstRevisionMax: 2 ** 53 - 2 ** 48,
-  /** Sequence numbers of a session end here, so that the numbers after them are exact, too. */
+  /**
+   * The highest sequence number of a session. It leaves headroom below 2^53, so that arithmetic on these numbers stays
+   * exact.
+   */
   sequenceMax: 2 ** 52,
   /** How far a sequence number may be above the last one that the client acknowledged. */
   sessionWindow: 1_024,
-  /** Sessions that one log keeps. Opening another one expires the session that was unused the longest, in log order. */
+  /**
+   * Maximum number of sessions in one log. Opening another one expires the least recently used session, by log order.
+   */
   sessionsMax: 10_000,
-  /** A request id lasts at least this long. Milliseconds. */
+  /** The minimum lifetime of a request id, in milliseconds. */
   requestIdMs: 5 * 60_000,
-  /** Request ids that one log keeps. It refuses further ones until some have expired. */
+  /** Maximum number of request ids in one log. New ones are refused until some have expired. */
   requestsMax: 1_000_000,
   requestIdBytesMax: 256,
   /** The result of a command with a request id is kept for retries up to this size. */
@@ -45,15 +55,18 @@ export const LIMITS = {
   messageBytesMax: 4 * 1024 * 1024,
 } as const;
 
-/** The logs of clients and Synod's own together. */
+/** Returns the maximum number of logs, counting both clients' logs and internal ones. */
 export function allLogsMax(): number {
   return LIMITS.logsMax + LIMITS.ownLogsMax;
 }
 
-/** A value up to this size is small. Clients, proposers and learners hold back only larger ones, so that these fill no stream. */
+/**
+ * Values up to this many bytes count as small. Clients, proposers and learners throttle only larger values, which could
+ * fill a stream.
+ */
 export const SMALL_VALUE_BYTES = 2 * 1024;
 
-/** Logs whose names start with this prefix are internal (the probe). */
+/** Logs whose names start with this prefix are internal: those of probes, state machines and stores. */
 export const RESERVED_LOG_PREFIX = 'synod.';
 
 /**
@@ -62,12 +75,15 @@ export const RESERVED_LOG_PREFIX = 'synod.';
  */
 export const RESERVED_CLIENT_PREFIX = 'ffffffffffff';
 
-/** The log of a proposer's probes, after so many of its logs were ended: the name of an ended log is not used again. */
+/**
+ * Returns the name of a proposer's probe log. `ended` is the number of its earlier probe logs that were ended, whose
+ * names cannot be reused.
+ */
 export function probeLog(proposer: number, ended: number): string {
   return `${RESERVED_LOG_PREFIX}probe.${proposer}${ended === 0 ? '' : `.${ended + 1}`}`;
 }
 
-/** Whether Synod uses this name only to see that acceptors answer. Nothing but no-ops is chosen there. */
+/** Whether Synod uses this log only to check that acceptors reply. Only no-ops are chosen in such a log. */
 export function isProbeLog(log: string): boolean {
   return /^synod\.(?:|probe(?:\.[1-9]\d*){0,2})$/.test(log);
 }

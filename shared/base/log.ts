@@ -1,6 +1,7 @@
 /**
- * Where modules below `platform` report what an operator should read. Long texts are cut, and lines with a message that comes very often
- * are left out, except those with the field `audit: true`. So a message quotes no caller: what varies goes into the fields.
+ * The logger interface for modules that cannot import `shared/process`. Long texts are truncated, and lines with a very
+ * frequent message are dropped unless they have the field `audit: true`. So keep the message constant, and put anything
+ * that varies into the fields.
  */
 export interface Log {
   debug(fields: object, message: string): void;

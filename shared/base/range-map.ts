@@ -8,18 +8,19 @@ export interface Range<T> {
 }
 
 /**
- * Values over disjoint ranges of slots, in slot order. A change takes a binary search and a splice of one chunk.
- * With a single array, whoever sends slots in descending order would make the work quadratic.
+ * Maps disjoint ranges of slots to values, in slot order. The ranges are stored in chunks, so a change takes a binary
+ * search and a splice of one chunk. With a single array, slots that arrive in descending order would take quadratic
+ * time.
  */
 export class RangeMap<T> {
   /** Cuts a value to the positions [from, to) within it. Values that do not depend on their slots can return themselves. */
   readonly #cut: (value: T, from: number, to: number) => T;
   readonly #chunkMax: number;
-  /** None is empty. */
+  /** The ranges in slot order, split into chunks. No chunk is empty. */
   #chunks: Range<T>[][] = [];
   #size = 0;
 
-  /** `chunkMax`: the most ranges in a chunk. */
+  /** `chunkMax` is the maximum number of ranges in one chunk. */
   constructor(cut: (value: T, from: number, to: number) => T, chunkMax = 512) {
     this.#cut = cut;
     this.#chunkMax = chunkMax;
@@ -134,7 +135,10 @@ export class RangeMap<T> {
     return chunk?.[positionAbove(chunk, slot)];
   }
 
-  /** The position of its chunk; that of the last chunk if there is no such range, and 0 if there is no chunk. */
+  /**
+   * Returns the index of the chunk with the first range that ends above `slot`. If there is no such range, returns the
+   * last index, or 0 for an empty map.
+   */
   #chunkAbove(slot: number): number {
     const last = this.#chunks.length - 1;
     return last < 1
@@ -176,7 +180,7 @@ function positionAbove(ranges: readonly Range<unknown>[], slot: number): number 
   return partitionPoint(ranges, ({ to }) => to <= slot);
 }
 
-/** As few as possible, of about the same length. */
+/** Splits `items` into as few chunks of at most `most` items as possible, all of about the same length. */
 function chunksOf<T>(items: T[], most: number): T[][] {
   const size = Math.ceil(items.length / Math.ceil(items.length / most));
   const chunks: T[][] = [];

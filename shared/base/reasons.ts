@@ -51,7 +51,7 @@ export const CALLER_REASONS = {
   'cluster-unconfirmed': 'The learner has heard no quorum since its start, so its cluster id may be mistyped.',
 } as const;
 
-/** etcd's protocol has these as fixed sentences, which `client/store/errors.ts` translates. */
+/** etcd's protocol reports these errors as fixed messages, which `client/store/errors.ts` maps to reasons. */
 export const STORE_REASONS = {
   compacted: 'The revision is compacted.',
   'future-revision': 'The store has not reached the revision.',
@@ -69,7 +69,10 @@ export const STORE_REASONS = {
   'permission-denied': "The store's user lacks the right.",
 } as const;
 
-/** A process finds these out by itself. From a member, they would be about that member's own connections. */
+/**
+ * Reasons that a process determines locally. They are never sent, because the receiver would mistake them for problems
+ * of its own connection.
+ */
 export const CLIENT_REASONS = {
   refused: 'The state machine refused the call with `tx.refuse`. Nothing has changed.',
   'connection-refused': 'Nobody listens at the address.',
@@ -79,7 +82,7 @@ export const CLIENT_REASONS = {
   'other-store': 'The store that answers is not the one that answered first.',
 } as const;
 
-/** An error that has none of the reasons above gets the one of its code. */
+/** The default reason for each code, used when an error has no specific reason. */
 export const GENERAL_REASONS = {
   INVALID_ARGUMENT: ['invalid-request', 'The request can never succeed.'],
   OUT_OF_RANGE: ['out-of-range', 'A number lies outside what exists.'],
@@ -109,12 +112,18 @@ export function isSpecific(reason: Reason | undefined): reason is Reason {
   return reason !== undefined && !GENERAL.has(reason);
 }
 
-/** A specific reason as it came over the wire. One that only a later release knows counts as none. */
+/**
+ * Parses a specific reason that was received from a member. Returns undefined for an unknown one, such as one from a
+ * later release.
+ */
 export function parseReason(name: string | undefined): Reason | undefined {
   return name !== undefined && SENT.has(name) ? (name as SentReason) : undefined;
 }
 
-/** The reason that a member tells its caller. */
+/**
+ * Returns the reason to send to a caller: the error's own if it may be sent, and otherwise the general reason of its
+ * code.
+ */
 export function reasonToSend({ code, reason }: { readonly code: Code; readonly reason?: Reason | undefined }): Reason {
   return parseReason(reason) ?? GENERAL_REASONS[code][0];
 }

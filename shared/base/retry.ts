@@ -1,5 +1,6 @@
 /**
- * The one retry loop: attempts with growing random waits, until one succeeds, or the time is up, or the caller stops.
+ * The shared retry loop: repeats an attempt with randomized backoff until it succeeds, the deadline passes, or the
+ * caller aborts.
  */
 import type { Backoff } from './backoff.ts';
 import type { Clock } from './clock.ts';
@@ -9,18 +10,18 @@ import type { Code, Outcome } from './errors.ts';
 export interface Attempt {
   /** Starts at 1. */
   readonly number: number;
-  /** Until the deadline; at least 1. */
+  /** Milliseconds until the deadline; at least 1. */
   readonly leftMs: number;
-  /** Of all earlier attempts together. If it is unknown, a proposal must be marked as a retry (R12). */
+  /** The combined outcome of all earlier attempts. If it is unknown, a proposal must be marked as a retry (R12). */
   readonly outcome: Outcome;
 }
 
 /** Why there is no further attempt. */
 export interface Failure {
   readonly why: 'refused' | 'late' | 'aborted';
-  /** Undefined only if the signal was aborted before the first attempt. */
+  /** The error of the last attempt. Undefined only if the signal was aborted before the first attempt. */
   readonly last: SynodError | undefined;
-  /** Of all attempts together (R15). */
+  /** The combined outcome of all attempts (R15). */
   readonly outcome: Outcome;
   readonly attempts: number;
 }
@@ -29,22 +30,29 @@ export interface RetryOptions {
   readonly clock: Clock;
   readonly backoff: Backoff;
   /**
-   * What the request does. `none`: it only reads, so its outcome is always none. `repeatable`: a second copy does no
-   * harm. `once`: no attempt follows one that may have taken effect.
+   * The kind of effect that the request has:
+   * - `none`: it only reads, so its outcome is always `none`.
+   * - `repeatable`: executing it twice does no harm.
+   * - `once`: it is not retried after an attempt that may have taken effect.
    */
   readonly effect: 'none' | 'repeatable' | 'once';
   /** Default: no limit. */
   readonly timeoutMs?: number | undefined;
   readonly signal?: AbortSignal | undefined;
-  /** Hears of every failed attempt, and says when the next may follow. Default: later, if the error `isTransient`. */
+  /**
+   * Called after each failed attempt, to decide when to retry. By default, `later` if the error `isTransient`, and
+   * otherwise `never`.
+   */
   readonly next?: (error: SynodError, attempts: number) => 'now' | 'later' | 'never';
   /** The time that must be left for another attempt to be worth it. Default: 0. */
   readonly reserveMs?: (attempts: number) => number;
-  /** What to reject with. Default: the last error, with the outcome of all attempts. */
+  /** Builds the error to reject with. By default, it is the last error, with the combined outcome of all attempts. */
   readonly errorOf?: (failure: Failure) => Error;
 }
 
-/** Runs `attempt` until it succeeds. Whatever it throws that is no SynodError is a bug, and passes through. */
+/**
+ * Runs `attempt` until it succeeds. Any thrown value other than a SynodError is a bug, and is rethrown without a retry.
+ */
 export async function retry<T>(options: RetryOptions, attempt: (attempt: Attempt) => Promise<T>): Promise<T> {
   const { clock, backoff, effect, signal, next = laterIfTransient, errorOf = lastError } = options;
   const deadline = clock.now() + (options.timeoutMs ?? Infinity);
@@ -71,7 +79,10 @@ export async function retry<T>(options: RetryOptions, attempt: (attempt: Attempt
   throw failure('aborted');
 }
 
-/** Proxies cancel calls, too; a caller knows of its own cancellations. */
+/**
+ * The codes that are worth a retry. CANCELLED is included because proxies cancel calls too; the caller's own
+ * cancellation is detected by its signal.
+ */
 const TRANSIENT: ReadonlySet<Code> = new Set<Code>([
   'UNAVAILABLE',
   'RESOURCE_EXHAUSTED',

@@ -1,6 +1,7 @@
 /**
- * Shares the one thread of a process (R14). Work gets a slice of each tick of the event loop, so that sockets and timers are served
- * between slices. What does not fit waits in its lane, where tenants, and their clients, are served round robin.
+ * Shares the single thread of a process (R14). Work gets a time slice in each tick of the event loop, so that sockets
+ * and timers are served between slices. Work that does not fit waits in its lane, a queue with a priority, where
+ * tenants and their clients are served round robin.
  */
 import { messageOf } from './errors.ts';
 import { tenantOf, TenantQueue } from './tenant-queue.ts';
@@ -8,18 +9,21 @@ import { tenantOf, TenantQueue } from './tenant-queue.ts';
 const LANES = ['member', 'client', 'background'] as const;
 export type Lane = (typeof LANES)[number];
 
-/** Long work: it yields wherever others may go first, at least about once a millisecond. */
+/** Long work as a generator. It must yield wherever other work may run, at least about once a millisecond. */
 export type Steps<T> = Generator<unknown, T>;
 
 export interface SchedulerPorts {
-  /** Milliseconds that pass while work is done. */
+  /** Returns a time in milliseconds that advances while work is running. */
   readonly now: () => number;
   /** Calls back after the sockets and timers that are due. */
   readonly nextTick: (callback: () => void) => void;
 }
 
 const SLICE_MS = 10;
-/** At most this many pieces of work go first in one tick, because each of 1,000 stores may have one. */
+/**
+ * Maximum number of tenants that may skip the queue in one tick (see `#goesFirst`). Without a limit, each of 1,000
+ * stores could.
+ */
 const FIRST_MAX = 8;
 
 export class Scheduler {
@@ -31,10 +35,13 @@ export class Scheduler {
   };
   /** When the slice of this tick ends; undefined before its first work. */
   #endsAt: number | undefined;
-  /** The callbacks of `soon`. A process that has never called it has none, and plans no tick for them. */
+  /**
+   * The pending callbacks of `soon`. It stays undefined until the first call, so that a process that never uses `soon`
+   * schedules no tick for it.
+   */
   #soon: (() => void)[] | undefined;
   #isSoonPlanned = false;
-  /** The lanes and tenants that have gone first in this tick. */
+  /** The pairs of lane and tenant that have skipped the queue in this tick. */
   readonly #wentFirst = new Set<string>();
 
   constructor(ports: SchedulerPorts) {
@@ -50,7 +57,10 @@ export class Scheduler {
     return !this.#isOver();
   }
 
-  /** Does short work at once, or in a later tick. The work of one client in one lane keeps its order. `tenant` is for work that waits under another name. */
+  /**
+   * Runs short work at once or in a later tick. The work of one client in one lane keeps its order. Pass `tenant` if
+   * the client's name does not include the work's tenant.
+   */
   do(lane: Lane, client: string, work: () => void, tenant?: string): void {
     if (this.hasTime(lane) || this.#goesFirst(lane, tenant ?? tenantOf(client))) work();
     else this.#lanes[lane].push(client, work);
@@ -86,27 +96,30 @@ export class Scheduler {
     this.#ports.nextTick(this.#runSoon);
   }
 
-  /** It is a callback of its own, so that what it sends leaves before the slice begins. */
+  /**
+   * Runs the `soon` callbacks in a separate event-loop callback, so that what they send is flushed before the next
+   * slice begins.
+   */
   readonly #runSoon = (): void => {
     this.#isSoonPlanned = false;
     for (const callback of this.#soon?.splice(0) ?? []) callback();
   };
 
-  /** Calls back after all that follows from the present work, its promises included. */
+  /** Calls back after the current work and all promise callbacks that it triggers. */
   afterTick(callback: () => void): void {
     this.#ports.nextTick(callback);
   }
 
   /**
-   * A tenant with nothing waiting gets one piece of work done at once in each tick, as a sparse flow does in fq_codel. Otherwise every
-   * step of a quiet store's request would wait for a slice of a busy one.
+   * Whether the work may skip the queue. A tenant with nothing queued may do so once per tick, like a sparse flow in
+   * fq_codel. Otherwise every step of a quiet store's request would wait for a slice of a busy store.
    */
   #goesFirst(lane: Lane, tenant: string): boolean {
     if (tenant === '' || this.#lanes[lane].has(tenant) || this.#wentFirst.has(lane + tenant)) return false;
     return this.#wentFirst.add(lane + tenant).size <= FIRST_MAX;
   }
 
-  /** The first look in a tick begins its slice, and plans the next tick. */
+  /** Whether the current slice is used up. The first call in a tick starts the slice, and schedules the next tick. */
   #isOver(): boolean {
     const now = this.#ports.now();
     if (this.#endsAt === undefined) {

@@ -1,6 +1,9 @@
 /** Binary search in a sorted list. */
 
-/** The position of the first item from `from` on that is not before the wanted place; the length of the list if all are. */
+/**
+ * Returns the index of the first item, from index `from` on, for which `isBefore` is false. Returns the length of the
+ * list if there is none.
+ */
 export function partitionPoint<T>(sorted: ArrayLike<T>, isBefore: (item: T, at: number) => boolean, from = 0): number {
   let low = from;
   let high = sorted.length;

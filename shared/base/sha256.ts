@@ -3,7 +3,7 @@ import { hash } from 'node:crypto';
 
 /** The 32 bytes of the digest. */
 export function sha256(bytes: Uint8Array): Uint8Array {
-  // Node takes as long to make a buffer for the digest as to hash two kilobytes.
+  // Get the digest as a string: for Node, allocating a Buffer for it takes as long as hashing two kilobytes.
   const text = hash('sha256', bytes, 'binary');
   const digest = new Uint8Array(text.length);
   for (let at = 0; at < text.length; at++) digest[at] = text.charCodeAt(at);

@@ -1,10 +1,13 @@
 import type { Clock } from './clock.ts';
 import type { Log } from './log.ts';
 
-/** A resource at its limit runs out and recovers many times a second. Its shortage has ended once it has sufficed for so long. */
+/**
+ * A shortage ends only after this many milliseconds without a failure, because a resource at its limit runs out and
+ * recovers many times a second.
+ */
 const CALM_MS = 5_000;
 
-/** Tells the operator that a resource has run out: one warning with the cause, and one line when it suffices again. */
+/** Logs that a resource has run out: one warning with the cause, and one line when the shortage is over. */
 export class Shortage {
   readonly #resource: string;
   readonly #log: Log;
@@ -12,21 +15,21 @@ export class Shortage {
   #times = 0;
   #cancelEnd: (() => void) | undefined;
 
-  /** `resource`: as the log names it, such as `disk space`. */
+  /** `resource` is the name to use in log lines, such as `disk space`. */
   constructor(resource: string, log: Log, clock: Clock) {
     this.#resource = resource;
     this.#log = log;
     this.#clock = clock;
   }
 
-  /** The resource did not suffice. `fields` give the cause, the limit and its setting. */
+  /** Reports that the resource has run out. `fields` should give the cause, the limit and its setting. */
   begin(fields: object): void {
     this.#cancelEnd?.();
     this.#cancelEnd = undefined;
     if (this.#times++ === 0) this.#log.warn(fields, `out of ${this.#resource}`);
   }
 
-  /** It suffices now. Costs nothing while there is no shortage. */
+  /** Reports that the resource is available again. The call is cheap while there is no shortage. */
   end(): void {
     if (this.#times === 0) return;
     this.#cancelEnd ??= this.#clock.after(CALM_MS, () => {

@@ -1,11 +1,11 @@
 import { partitionPoint } from './search.ts';
 
-/** The names of very many logs in their order: they are sorted again only when there are others. */
+/** Caches the sorted order of a large set of log names, and sorts again only when the input changes. */
 export class SortedNames {
   #seen: readonly string[] = [];
   #sorted: readonly string[] = [];
 
-  /** All names, which come in any order. */
+  /** Returns the names in sorted order. */
   of(names: Iterable<string>): readonly string[] {
     const seen = [...names];
     if (seen.length !== this.#seen.length || seen.some((name, at) => name !== this.#seen[at])) {
@@ -15,7 +15,7 @@ export class SortedNames {
     return this.#sorted;
   }
 
-  /** Those above `after`. */
+  /** Yields the names that sort after `after`, in order. */
   *after(after: string, names: Iterable<string>): IterableIterator<string> {
     const all = this.of(names);
     const first = after === '' ? 0 : partitionPoint(all, (name) => name <= after);

@@ -1,5 +1,5 @@
 /**
- * Names that operating systems create in folders on their own: file systems, file managers, network disks. A folder that holds nothing
+ * Names of files that file systems, file managers and network disks create on their own. A directory that holds nothing
  * else counts as empty.
  */
 const SYSTEM_NAMES: readonly string[] = [
@@ -18,10 +18,13 @@ const SYSTEM_NAMES: readonly string[] = [
   '$RECYCLE.BIN',
   'System Volume Information',
 ];
-/** The trash of a user, and files that were removed while a process on another machine had them open (NFS). */
+/**
+ * Prefixes of such names: a user's trash, files that were deleted while open on another machine (NFS), and macOS
+ * metadata files.
+ */
 const SYSTEM_PREFIXES = ['.Trash-', '.nfs', '._'];
 
-/** True for a name that says nothing about what a folder is used for. */
+/** Whether the operating system may have created a file with this name on its own. */
 export function isSystemFile(name: string): boolean {
   return SYSTEM_NAMES.includes(name) || SYSTEM_PREFIXES.some((begin) => name.startsWith(begin));
 }

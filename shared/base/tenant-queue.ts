@@ -1,21 +1,24 @@
 /** A queue that serves tenants round robin, and the clients of each tenant in the same way. So a tenant gains nothing by having many clients. */
 import { FairQueue } from './fair-queue.ts';
 
-/** No name of a tenant has this character. */
+/** Separates the tenant from the client in a combined name. No tenant name contains this character. */
 const SEPARATOR = '\n';
 
-/** The name under which a client of a tenant waits. All clients without one count as a single tenant. */
+/**
+ * Combines a tenant and a client into the name used for queueing. All clients without a tenant count as a single
+ * tenant.
+ */
 export function clientOf(tenant: string | undefined, client: string): string {
   return tenant === undefined ? client : tenant + SEPARATOR + client;
 }
 
-/** Empty for a client without a tenant. */
+/** Returns the tenant part of a combined name, including the separator. Empty for a client without a tenant. */
 export function tenantOf(client: string | undefined): string {
   return client?.slice(0, client.indexOf(SEPARATOR) + 1) ?? '';
 }
 
 export class TenantQueue<T> {
-  /** The tenant that is served next comes first. None is empty. */
+  /** The queue of each tenant, in the order in which the tenants are served. Empty queues are removed. */
   readonly #byTenant = new Map<string, FairQueue<T>>();
   #length = 0;
 
@@ -38,7 +41,7 @@ export class TenantQueue<T> {
     return this.#byTenant.values().next().value?.peek();
   }
 
-  /** Takes that item. Its tenant goes to the end of the line. */
+  /** Removes and returns the next item. Its tenant moves to the end of the rotation. */
   shift(): T | undefined {
     const [tenant, own] = this.#byTenant.entries().next().value ?? [];
     if (tenant === undefined || own === undefined) return undefined;

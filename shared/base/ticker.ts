@@ -1,10 +1,11 @@
 /**
- * The periodic work of a role. Waking an idle process costs more than most of that work, so ticks are rare while
- * nothing waits, and they fall on multiples of their period: all that is due shares one wake-up.
+ * Timers for the periodic work of a role. Waking an idle process costs more than most of that work. So ticks are rare
+ * while nothing is pending, and they fall on multiples of their period, so that all timers that are due share one
+ * wake-up.
  */
 import type { Clock } from './clock.ts';
 
-/** Real timers may fire so much before their time. */
+/** Real timers may fire up to this many milliseconds early. */
 const EARLY_MS = 1;
 
 /** The number of the period of `ms` milliseconds that a tick at this time belongs to. */
@@ -12,7 +13,7 @@ export function beatOf(now: number, ms: number): number {
   return Math.floor((now + EARLY_MS) / ms);
 }
 
-/** A tick that comes late is not made up for. */
+/** A periodic timer with a short period while busy and a long one while idle. Missed ticks are skipped. */
 export class Ticker {
   readonly #clock: Clock;
   readonly #busyMs: number;
@@ -21,7 +22,10 @@ export class Ticker {
   #state: 'stopped' | 'resting' | 'busy' = 'stopped';
   #cancel = (): void => undefined;
 
-  /** `tick` returns whether something still waits: the next one then comes within `busyMs`, or else `restMs`. */
+  /**
+   * `tick` returns whether work is still pending. If so, the next tick comes within `busyMs`, and otherwise within
+   * `restMs`.
+   */
   constructor(clock: Clock, busyMs: number, restMs: number, tick: () => boolean) {
     this.#clock = clock;
     this.#busyMs = busyMs;
@@ -33,7 +37,7 @@ export class Ticker {
     this.#arm('busy');
   }
 
-  /** Something has begun to wait. */
+  /** Switches to the short period, because new work is pending. */
   wake(): void {
     if (this.#state === 'resting' && this.#busyMs < this.#restMs) this.#arm('busy');
   }
@@ -52,7 +56,8 @@ export class Ticker {
   }
 
   readonly #onDue = (): void => {
-    // First, so that the tick itself may wake or stop this, and one that throws is not the last.
+    // Set the next timer before calling `tick`, so that `tick` can call `wake` or `stop`, and an exception does not end
+    // the ticks.
     this.#arm('resting');
     if (this.#tick()) this.wake();
   };

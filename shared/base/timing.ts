@@ -2,17 +2,17 @@ export const DAY_MS = 86_400_000;
 
 /** Every timer of a role derives from one record. No safety argument depends on any of them (R13). All times are milliseconds. */
 export interface Timing {
-  /** Between heartbeats, and between looks at what waits. */
+  /** The interval between heartbeats, and between checks of pending work. */
   readonly heartbeatMs: number;
-  /** The least time that a member gets for an answer before it is asked again. See `RoundTrip`. */
+  /** The minimum time to wait for a member's reply before asking again. See `RoundTrip`. */
   readonly roundMs: number;
-  /** Between probes, and between rounds of housekeeping. */
+  /** The interval between probes, and between rounds of housekeeping. */
   readonly tickMs: number;
-  /** The deadline of a call between members; a member that sends nothing for so long is unreachable. */
+  /** The deadline of a call between members. A member that sends nothing for this long counts as unreachable. */
   readonly callMs: number;
-  /** Long work without any progress, or a reader that takes nothing, has stalled after so long. */
+  /** Long work that makes no progress, or a reader that reads nothing, counts as stalled after this long. */
   readonly stallMs: number;
-  /** What nobody has used for so long is closed or forgotten. */
+  /** Resources that are unused for this long are closed or forgotten. */
   readonly idleMs: number;
   /** The bounds of a `Backoff`. */
   readonly backoffMsMin: number;
@@ -32,10 +32,13 @@ export function timingOf(heartbeatMs = 100, roundMs = 500): Timing {
   };
 }
 
-/** For programs that are no role, and have no settings for their timers. */
+/** The timing for programs that are not roles, and so have no settings for their timers. */
 export const DEFAULT_TIMING = timingOf();
 
-/** A time limit that follows measured round trips, as TCP's does (RFC 6298): a starved or distant cluster gets slower, and is not given up. */
+/**
+ * A timeout that adapts to measured round trips, like TCP's (RFC 6298). A cluster that is short of CPU or far apart
+ * then gets slower instead of timing out.
+ */
 export class RoundTrip {
   readonly #timing: Timing;
   #meanMs = 0;

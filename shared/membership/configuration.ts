@@ -13,35 +13,44 @@ export interface ConfigurationMember {
   readonly disk: string;
   /** host:port */
   readonly address: string;
-  /** An operator has moved the acceptor, so settings may be out of date. Otherwise each process prefers what its own settings say. */
+  /**
+   * Whether an operator has moved the acceptor, so that `address` overrides the settings. Otherwise each process
+   * prefers the address in its own settings.
+   */
   readonly isPinned: boolean;
 }
 
 export interface Configuration {
-  /** From 1 on. */
+  /** Configurations are numbered from 1. */
   readonly number: number;
   /** 16 hex digits. */
   readonly id: string;
-  /** The id of the one before; empty in the first. */
+  /** The id of the previous configuration; empty in the first. */
   readonly previous: string;
-  /** Only in a configuration that a release has stored. It means nothing, but the id is a hash of it too. */
+  /**
+   * Present only in configurations that an earlier release has stored. It is unused, but is part of the hash that gives
+   * the id.
+   */
   readonly origin?: string;
   /** In the order of their ids: an acceptor's position is its place here. */
   readonly members: readonly ConfigurationMember[];
   /** The setting of the quorum system, in its canonical form. */
   readonly quorum: string;
-  /** For people: who asked for it, what changed, and when, in milliseconds since 1970. */
+  /** For operators: who requested the change, a description of it, and its time in milliseconds since 1970. */
   readonly by: string;
   readonly change: string;
   readonly atMs: number;
-  /** The number of the list of members when it was chosen; absent if there was none. An acceptor with an older list does not vote on a further change. */
+  /**
+   * The number of the member list at the time when this configuration was chosen; absent if there was none. An acceptor
+   * with an older list does not vote on the next change.
+   */
   readonly memberList?: number;
 }
 
 /** How many configurations an acceptor remembers. */
 export const HISTORY_MAX = 32;
 
-/** The id of a later configuration than the first: a hash of all else in it. */
+/** Computes the id of any configuration but the first, as a hash of all its other fields. */
 export function idOf({
   number,
   previous,
@@ -54,7 +63,8 @@ export function idOf({
   memberList = 0,
 }: Omit<Configuration, 'id'>): string {
   const listed = members.map(({ acceptor, disk, address, isPinned }) => [acceptor, disk, address, isPinned]);
-  // Configurations that a release has stored have no such number, and must keep their ids.
+  // Hash `memberList` only if it is set. Configurations that an earlier release has stored lack it, and must keep their
+  // ids.
   const added = memberList === 0 ? [] : [memberList];
   return hashOf([number, previous, origin, listed, quorum, by, change, atMs, ...added]).slice(0, 16);
 }
@@ -76,7 +86,10 @@ export function firstConfiguration(
   return { number: 1, id, previous: '', members, quorum, by: '', change: '', atMs: 0 };
 }
 
-/** What may follow a configuration. Throws INVALID_ARGUMENT if the quorum system does not fit the members, or two of them share a disk. */
+/**
+ * Builds the configuration that follows `present`. Throws INVALID_ARGUMENT if the quorum system does not fit the
+ * members, or two of them share a disk.
+ */
 export function successorOf(
   present: Configuration,
   next: Pick<Configuration, 'members' | 'quorum' | 'by' | 'change' | 'atMs' | 'memberList'>,
@@ -138,7 +151,10 @@ export function positionIn(
   return members.findIndex(({ acceptor, disk }) => acceptor === own.acceptor && disk === own.disk);
 }
 
-/** Where a process reaches the members, by id. `listed`: the addresses in its settings. */
+/**
+ * Returns the address at which this process reaches each member, by id. `listed` has the addresses from the process's
+ * settings.
+ */
 export function addressesOf(
   { members }: Pick<Configuration, 'members'>,
   listed: ReadonlyMap<number, string>,
@@ -151,12 +167,15 @@ export function addressesOf(
   );
 }
 
-/** Whether these positions hold a phase-1 and a phase-2 quorum: enough to decide, and to keep all others from deciding or reading. */
+/**
+ * Whether the acceptors in this bit mask contain both a phase-1 and a phase-2 quorum. They can then decide, and the
+ * remaining acceptors can neither decide nor serve reads.
+ */
 export function hasBothQuorums(quorum: QuorumSystem, positions: number): boolean {
   return quorum.isPhase1(positions) && quorum.isPhase2(positions);
 }
 
-/** The same for the members that count. */
+/** Whether the members that match `counts` contain both a phase-1 and a phase-2 quorum. */
 export function holdBothQuorums(
   configuration: Configuration,
   counts: (member: ConfigurationMember) => boolean,
@@ -165,7 +184,10 @@ export function holdBothQuorums(
   return hasBothQuorums(quorumOf(configuration), positions);
 }
 
-/** Whether a proposer or a learner goes on in a configuration that an acceptor names: it never goes back. `known`: undefined for the first. */
+/**
+ * Whether a proposer or learner should switch to a reported configuration; it never switches to an older one. `known`
+ * is undefined while it uses the first configuration.
+ */
 export function isNewer(reported: Configuration, known: Configuration | undefined): boolean {
   return reported.number > (known?.number ?? 1);
 }

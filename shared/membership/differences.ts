@@ -1,4 +1,4 @@
-/** What differs between a configuration and its successor (R17), for people. */
+/** Describes, for operators, what differs between a configuration and its successor (R17). */
 import { idsOf } from './configuration.ts';
 import type { Configuration } from './configuration.ts';
 
@@ -40,7 +40,8 @@ export function differencesOf(present: Configuration, successor: Configuration):
     });
     if (next === undefined) return says('leaves', `leaves, with disk ${old?.disk ?? ''}`);
     if (old === undefined) return says('joins', `joins at ${next.address}, with disk ${next.disk}`);
-    // An address that is only carried over may be out of date: the settings of the roles come first.
+    // Omit an address that was only carried over. It may be out of date, because the settings of the roles take
+    // precedence.
     const at = old.address === next.address && !next.isPinned ? '' : ` at ${next.address}`;
     if (old.disk !== next.disk)
       return says('disk', `goes on${at} with disk ${next.disk}; the votes on disk ${old.disk} never count again`);
@@ -51,8 +52,8 @@ export function differencesOf(present: Configuration, successor: Configuration):
 }
 
 /**
- * What differs from the configuration before: `replace 3, add 4`. Nobody checks the words in `change`, which the caller of Change chose,
- * so they are shown only as a remark.
+ * Describes how a configuration differs from its predecessor, such as `replace 3, add 4`. The text is computed, because
+ * the stored `change` field is unverified text from the caller and is shown only as a remark.
  */
 export function changeText(history: readonly Configuration[], next: Configuration): string {
   return summarizeChange(history, next)

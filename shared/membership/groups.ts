@@ -15,12 +15,12 @@ export interface Placement {
 }
 
 export interface Placed {
-  /** The stores that are not simply in the default group. */
+  /** The placements of all stores, except those that are only in the default group. */
   readonly placements: readonly Placement[];
 }
 
 const IN_DEFAULT_GROUP: readonly string[] = [DEFAULT_GROUP];
-/** An acceptor asks for every vote, so each list gets an index. */
+/** An index of each list's placements by log name, because an acceptor looks up the groups for every vote. */
 const indexes = new WeakMap<readonly Placement[], ReadonlyMap<string, readonly string[]>>();
 
 export function groupOf(learner: { readonly group?: string | undefined } | undefined): string {
@@ -37,12 +37,18 @@ export function groupsOf(list: Placed | undefined, log: string): readonly string
   return index.get(log) ?? IN_DEFAULT_GROUP;
 }
 
-/** Whether the learners of a group learn this log. They do so from the beginning of a move to that group. */
+/**
+ * Whether the learners of a group receive this log. For a store that moves to the group, this is true from the start of
+ * the move.
+ */
 export function follows(list: Placed | undefined, group: string, log: string): boolean {
   return !isStoreLog(log) || groupsOf(list, log).includes(group);
 }
 
-/** Whether the learners of a group count as the holders of this log. They do so from the end of a move to that group. */
+/**
+ * Whether the learners of a group count as holders of this log. For a store that moves to the group, this is true only
+ * once the move has ended.
+ */
 export function owns(list: Placed | undefined, group: string, log: string): boolean {
   return !isStoreLog(log) || groupsOf(list, log)[0] === group;
 }

@@ -1,9 +1,9 @@
 /**
- * What acceptors tell one another about their disks and starts (R5), and the records that others keep of it.
+ * What acceptors report to one another about their disks and starts (R5), and the records that others keep of that.
  *
- * A start is one run of an acceptor's process: a number that is counted on its disk, and a random nonce. Two processes on copies of the
- * same disk reach the same number, but have different nonces. Members with a record of an acceptor's start and position (other acceptors,
- * learners) can prove that its disk is older than it once was.
+ * A start is one run of an acceptor's process. It is identified by a counter on the disk and a random nonce (`draw`).
+ * Two processes on copies of the same disk reach the same number, but have different nonces. Other acceptors and
+ * learners record an acceptor's start and journal position, and so can detect that its disk was rolled back.
  */
 
 /** The disk of every acceptor in a configuration, by acceptor id. The id of a disk is generated when the disk is first used. */
@@ -27,9 +27,15 @@ export interface RosterState {
   readonly roster: Roster;
   /** The number of the latest start, 0 before the first. */
   readonly start: number;
-  /** Its latest starts, oldest first, each with the position at which it began. Earlier versions of Synod kept none. */
+  /**
+   * The latest starts of this disk, oldest first, each with the journal position at which it began. Absent on disks
+   * from earlier releases.
+   */
   readonly starts?: readonly Remembered[];
-  /** By acceptor id. Contains only acceptors on the stored roster, and only starts that had the same roster. */
+  /**
+   * This acceptor's records of the others, by acceptor id. It covers only acceptors on the stored roster, and only
+   * starts that had the same roster.
+   */
   readonly remembered: ReadonlyMap<number, Remembered>;
 }
 
@@ -43,17 +49,21 @@ export interface Introduction extends Remembered {
   readonly roster: Roster;
 }
 
-/** The reply to an introduction: the replier's own introduction, and its durable record about the asker, including this question. */
+/**
+ * The reply to an introduction: the replier's own introduction, and its durable record of the asker, already updated
+ * with this request.
+ */
 export interface IntroductionAnswer {
   readonly introduction: Introduction;
   readonly remembered: Remembered | undefined;
 }
 
 /**
- * Returns the new record about an acceptor that reported `told`, or `before` itself if nothing changes.
+ * Returns the updated record of an acceptor that has reported its start and position, or `before` itself if nothing
+ * changes.
  *
- * The record stays if the start is earlier, if it has the same number but another nonce, or if it is later but its disk holds less than
- * was reported before: the record is the evidence against that start and must be kept (R5).
+ * The record is not updated if the reported start is earlier, has the same number but another nonce, or is later but
+ * has a lower journal position. In those cases the record is the evidence of a rollback, and must be kept (R5).
  */
 export function remember(before: Remembered | undefined, reported: Remembered): Remembered {
   const { start, draw, position } = reported;
@@ -65,8 +75,9 @@ export function remember(before: Remembered | undefined, reported: Remembered): 
 }
 
 /**
- * Why this start must not take part, according to someone's record about it; undefined if there is no objection. `position` of `own` must
- * be the end of the journal when this start began, because later growth would hide what is missing.
+ * Compares this start with another member's record of it. Returns the evidence if the disk was rolled back or copied,
+ * and otherwise undefined. `own.position` must be the end of the journal when this start began, because later writes
+ * would hide the missing ones.
  */
 export function contradiction(own: Remembered, remembered: Remembered): string | undefined {
   if (sameStart(own, remembered)) return undefined;
@@ -81,15 +92,15 @@ export function contradiction(own: Remembered, remembered: Remembered): string |
 /** How many of its own starts an acceptor keeps. */
 const STARTS_MAX = 64;
 
-/** The state of a disk that starts again, with this nonce and with its journal at this position. */
+/** Returns the disk's state after a new start, with the nonce `draw` and the journal at `position`. */
 export function withStart(state: RosterState, draw: number, position: number): RosterState {
   const start = state.start + 1;
   return { ...state, start, starts: [...(state.starts ?? []), { start, draw, position }].slice(-STARTS_MAX) };
 }
 
 /**
- * Why a record does not fit the starts that this disk went through; undefined if it does. A rolled-back disk that has written past the
- * record and started again passes `contradiction`.
+ * Compares another member's record with this disk's past starts, and returns the evidence if they conflict. It catches
+ * what `contradiction` misses: a rolled-back disk that has since written past the recorded position and restarted.
  */
 export function contradictionOfPast({ starts = [] }: RosterState, remembered: Remembered): string | undefined {
   const same = starts.find(({ start }) => start === remembered.start);
@@ -114,7 +125,7 @@ export function sameDisks(a: Disks, b: Disks): boolean {
   return true;
 }
 
-/** `1 on 5e0c…, 2 on 77ab…`: a roster for people. */
+/** Formats a roster for messages, as `1 on 5e0c…, 2 on 77ab…`. */
 export function formatDisks(disks: Disks): string {
   return [...disks].map(([acceptor, disk]) => `${acceptor} on ${disk}`).join(', ');
 }

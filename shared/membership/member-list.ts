@@ -1,6 +1,7 @@
 /**
- * The list of a cluster's members, with their zones (R18). It is one numbered value, which the acceptors choose as they choose a
- * configuration (`successor.ts`). Which acceptors vote is a matter of the configuration, so the list has an acceptor only for its zone.
+ * The list of a cluster's members, with their zones (R18). It is a single numbered value, which the acceptors choose in
+ * the same way as a configuration (`successor.ts`). The configuration determines which acceptors vote, so the list
+ * includes an acceptor only to record its zone.
  */
 import { SynodError } from '../base/errors.ts';
 import { groupOf, isDefaultPlacement } from './groups.ts';
@@ -16,16 +17,19 @@ export interface MemberName {
 export interface ListedMember extends MemberName {
   /** host:port. It is empty for an acceptor, and for a member that the others find by DNS. */
   readonly address: string;
-  /** It is empty if the member has no zone. */
+  /** Empty if the member has no zone. */
   readonly zone: string;
-  /** An operator has added the member, so it stays at this address whatever any settings say. */
+  /** Whether an operator has added the member, so that `address` overrides all settings. */
   readonly isPinned: boolean;
   /** Only a learner has a group, and that may be absent for the default group. */
   readonly group?: string | undefined;
 }
 
 export interface ClusterMembers extends Placed {
-  /** Chosen lists are counted from 1. Until there is one, each acceptor goes by a list with number 0, which follows from its settings. */
+  /**
+   * Chosen lists are numbered from 1. Until one is chosen, each acceptor uses a list with number 0, which it derives
+   * from its settings.
+   */
   readonly number: number;
   /** The number of the configuration whose acceptors have chosen this list. */
   readonly configuration: number;
@@ -33,19 +37,19 @@ export interface ClusterMembers extends Placed {
   readonly members: readonly ListedMember[];
   /** The latest members that an operator has removed. Running acceptors may still have them in their settings, and must not let them back in. */
   readonly removed: readonly MemberName[];
-  /** Proposers in this zone lead while one of them can. It is empty if no zone is preferred. */
+  /** The zone whose proposers lead whenever one of them can. Empty if no zone is preferred. */
   readonly leaderZone: string;
 }
 
 export interface MembersChange {
-  /** Each takes the place of the member with its role and id, if there is one. */
+  /** Members to add. Each replaces any existing member with the same role and id. */
   readonly add?: readonly ListedMember[];
-  /** These leave the list, and return only if an operator adds them or DNS names them. */
+  /** Members to remove. They return only if an operator adds them or DNS lists them. */
   readonly remove?: readonly MemberName[];
-  /** These leave the list, and return when they connect to an acceptor whose settings name them. */
+  /** Members to remove until they next connect to an acceptor whose settings include them. */
   readonly drop?: readonly MemberName[];
   readonly leaderZone?: string | undefined;
-  /** Each takes the place of the placement of its log. */
+  /** New placements of stores. Each replaces any existing placement of the same log. */
   readonly place?: readonly Placement[];
 }
 
@@ -61,10 +65,13 @@ export const NO_MEMBERS: ClusterMembers = {
 /** The maximum number of members of one role: each costs every other member a connection. */
 export const MEMBERS_MAX = 256;
 
-/** A cluster can have 1,000 stores, and a deleted one keeps its placement until a command removes that. */
+/**
+ * Maximum number of placements. A cluster can have 1,000 stores, and a deleted store keeps its placement until a
+ * command removes it.
+ */
 const PLACEMENTS_MAX = 2_000;
 
-/** A zone is named as a label value of Kubernetes is, because the chart takes it from one. */
+/** Zone names have the syntax of Kubernetes label values, because the Helm chart takes them from a label. */
 export const ZONE_NAME = /^[A-Za-z0-9](?:[A-Za-z0-9._-]{0,61}[A-Za-z0-9])?$/;
 export const ZONE_FORM = '1 to 63 letters, digits, dots, dashes or underscores, with a letter or digit at each end';
 
@@ -92,7 +99,10 @@ export function groupOfLearner(list: ClusterMembers, id: number): string {
   return groupOf(findMember(list, { role: 'learner', id }));
 }
 
-/** The list with a change, and still with its old number. Throws INVALID_ARGUMENT if a role would have too many members. */
+/**
+ * Returns the list with the change applied and its number unchanged. Throws INVALID_ARGUMENT if a role would have too
+ * many members.
+ */
 export function applyChange(list: ClusterMembers, change: MembersChange): ClusterMembers {
   const { add = [], remove = [], drop = [], place = [], leaderZone = list.leaderZone } = change;
   const without = <T extends MemberName>(all: readonly T[], names: readonly MemberName[]): T[] =>
@@ -122,7 +132,7 @@ export function checkList(list: ClusterMembers): void {
     throw new SynodError('INVALID_ARGUMENT', `at most ${String(PLACEMENTS_MAX)} stores can be placed in groups`);
 }
 
-/** Whether two lists say the same, whatever their numbers. */
+/** Whether two lists are equal apart from their numbers. */
 export function hasSameContents(a: ClusterMembers, b: ClusterMembers): boolean {
   const contents = ({ members, removed, leaderZone, placements }: ClusterMembers): string =>
     JSON.stringify([

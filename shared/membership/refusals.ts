@@ -1,6 +1,6 @@
 /**
- * Why an acceptor neither promises nor votes (R5, R17). Programs look at `kind`, which also travels in the acceptor's status. The words
- * are for operators alone.
+ * The reasons why an acceptor neither promises nor votes (R5, R17). Programs use `kind`, which is also sent in the
+ * acceptor's status. The messages are only for operators.
  */
 import { assertNever } from '../base/assert.ts';
 import { isNamed } from './configuration.ts';
@@ -14,22 +14,22 @@ interface Own {
 }
 
 export type Refusal =
-  // It waits, and may go on by itself.
+  // The acceptor is waiting, and may continue without intervention.
   | { readonly kind: 'starting'; readonly step: string }
   | { readonly kind: 'stopping' }
-  /** `unconfirmed`: the acceptors that are not known to have empty disks too. */
+  /** `unconfirmed` lists the other acceptors that have not reported an empty disk too. */
   | { readonly kind: 'empty-disk'; readonly unconfirmed: readonly number[] }
   | { readonly kind: 'all-disks-empty' }
   | { readonly kind: 'too-few-learners'; readonly recorded: readonly number[]; readonly missing: readonly number[] }
   | { readonly kind: 'overtaken'; readonly learner: number; readonly theirs: number; readonly own: number }
   | { readonly kind: 'disk-stalled'; readonly ms: number }
-  // It is a standby.
+  // The acceptor is a standby: it runs, but is not a member of the configuration with this disk.
   | { readonly kind: 'no-member'; readonly newest: Configuration | undefined }
-  /** It runs in the place of a member that has another disk. `evidence`: who says so. */
+  /** The cluster knows this acceptor's id by another disk. `evidence` names the source of that information. */
   | { readonly kind: 'lost-disk'; readonly evidence: string }
-  /** The same, on a disk that was once that member's. */
+  /** Like `lost-disk`, but this disk was a member in an earlier configuration. */
   | { readonly kind: 'replaced-disk'; readonly evidence: string }
-  // Its disk must not be used, and the process ends.
+  // The acceptor's disk must not be used, and the process ends.
   | { readonly kind: 'wrong-acceptors'; readonly roster: Disks; readonly listed: readonly number[] }
   | { readonly kind: 'wrong-disk'; readonly roster: Disks }
   | { readonly kind: 'not-on-roster'; readonly by: number; readonly roster: Disks; readonly isPending: boolean }
@@ -40,18 +40,21 @@ export type Refusal =
 
 export type RefusalKind = Refusal['kind'];
 
-/** Whether the code in a status is one of these. */
+/** Whether the refusal code from an acceptor's status is one of `kinds`. */
 export function isRefusal(code: string | undefined, ...kinds: RefusalKind[]): boolean {
   return kinds.some((kind) => kind === code);
 }
 
-/** Whether the code in a status is that of a standby: in the place of a lost disk, or without a place. */
+/**
+ * Classifies a standby by the refusal code in its status: `lost` if it stands in for a lost disk, and `unlisted` if its
+ * id is not in the configuration. Undefined for other codes.
+ */
 export function standbyKind(code: string | undefined): 'lost' | 'unlisted' | undefined {
   if (isRefusal(code, 'lost-disk', 'replaced-disk')) return 'lost';
   return isRefusal(code, 'no-member') ? 'unlisted' : undefined;
 }
 
-/** A readiness check is only a line of text, so the code stands at its end. */
+/** Appends the refusal code to a readiness message, which is plain text. `codeInCheck` extracts it again. */
 export function withCode(text: string, kind: RefusalKind): string {
   return `${text} [${kind}]`;
 }
@@ -60,7 +63,7 @@ export function codeInCheck(check: string): string | undefined {
   return / \[([a-z-]+)\]$/.exec(check)?.[1];
 }
 
-/** Why an acceptor that the newest configuration does not name with its disk is a standby. */
+/** Returns the refusal for an acceptor that is not in the newest configuration with this disk, and so is a standby. */
 export function standbyRefusal({ acceptor, disk }: Own, history: readonly Configuration[]): Refusal {
   const newest = history.at(-1);
   const member = newest?.members.find((each) => each.acceptor === acceptor);
@@ -69,12 +72,15 @@ export function standbyRefusal({ acceptor, disk }: Own, history: readonly Config
   return { kind: isNamed(disk, history) ? 'replaced-disk' : 'lost-disk', evidence };
 }
 
-/** The way back from a disk that is lost or cannot be used (R17). */
+/** Advice for an operator whose acceptor has a lost or unusable disk (R17). */
 export const REPLACE_DISK =
   'The others go on while they hold a quorum. To replace the disk, move this data directory away and keep it, ' +
   'start the acceptor with an empty one, and run synodctl acceptor replace with its id.';
 
-/** A configuration that is chosen cannot be taken back, and only its own acceptors can choose the next one (R17). */
+/**
+ * Advice for a configuration without a quorum. A chosen configuration cannot be undone, and only its own acceptors can
+ * choose the next one (R17).
+ */
 export const WAY_OUT = 'Start them with their disks. If too many are lost for good, run synodctl cluster restore.';
 
 const BEGIN_ANEW =
@@ -82,9 +88,9 @@ const BEGIN_ANEW =
   '(synodctl init, or synodctl cluster restore if it comes from a restore).';
 
 interface Words {
-  /** The cause is about this disk, and names it. */
+  /** Set if the cause concerns this disk, so that the message should include the disk's id. */
   readonly ofDisk?: true;
-  /** What was found. Callers that are refused hear only this. */
+  /** What the acceptor has found. Refused callers get only this, without the advice. */
   readonly cause: string;
   /** What the operator of this acceptor can do. */
   readonly advice?: string;
@@ -198,19 +204,22 @@ function wordsFor(own: Own, refusal: Refusal): Words {
   }
 }
 
-/** For a caller that is refused: who, and the cause. */
+/** Formats the message for a refused caller: which acceptor refuses, and why. */
 export function forCaller(own: Own, refusal: Refusal): string {
   const { ofDisk, cause } = wordsFor(own, refusal);
   return `acceptor ${own.acceptor} does not take part${ofDisk ? ` with disk ${own.disk}` : ''}: ${cause}`;
 }
 
-/** For the acceptor's own log and status: the cause, and the advice. */
+/** Formats the message for the acceptor's own log and status: the cause, followed by the advice. */
 export function explain(own: Own, refusal: Refusal): string {
   const { ofDisk, cause, advice } = wordsFor(own, refusal);
   return `${ofDisk ? forCaller(own, refusal) : cause}${advice === undefined ? '' : `. ${advice}`}`;
 }
 
-/** What an empty disk that was refused a place in the first configuration says as a standby. */
+/**
+ * Converts the refusal of an empty disk that is not on the first roster into the refusal that the acceptor reports as a
+ * standby.
+ */
 export function asStandby({ acceptor }: Own, refusal: Refusal): Refusal {
   if (refusal.kind === 'not-on-roster') return { kind: 'lost-disk', evidence: rosterEvidence(acceptor, refusal) };
   return refusal.kind === 'lost-roster' ? { kind: 'lost-disk', evidence: refusal.evidence } : refusal;
@@ -224,7 +233,10 @@ function rosterEvidence(id: number, { by, roster }: Refusal & { kind: 'not-on-ro
 export const NO_ROSTER =
   'this disk has logs but no roster: that row is damaged, or an earlier version wrote the disk. The learner takes the roster of the first acceptor that accepts it';
 
-/** For the learner, which is refused while the acceptor goes on. */
+/**
+ * Formats the message for a learner whose data comes from acceptors with other disks. The learner is refused, and the
+ * acceptor continues.
+ */
 export function foreignLearner(theirs: Disks, mine: Disks): string {
   return (
     `the learner's disk has learned from acceptors with other disks (${formatDisks(theirs)}) than these have (${formatDisks(mine)}). ` +

@@ -1,10 +1,12 @@
 /**
- * Whether an acceptor may speak: the roster of disks, and starts (R5).
+ * Decides whether an acceptor may promise and vote ("speak"). A replaced or rolled-back disk must not, because it has
+ * forgotten its promises and votes (R5).
  *
- * An acceptor never makes a roster {acceptor → disk}: init hands it to the first disks, or a restore writes it. It is stored *pending*
- * at all, and an acceptor calls it *complete* only when it saw the same roster stored at all, so that no two rosters can both be
- * complete. From then on a disk that is not on it is refused, and an acceptor needs one other to start: the one that remembers its start.
- * It also needs a majority of the learners that have followed it, in every group: only they hear of its position with every vote.
+ * The roster maps each acceptor to its disk. An acceptor never creates one: init gives it to the first disks, or a
+ * restore writes it. Each acceptor stores it as *pending*, and marks it *complete* only after seeing that all acceptors
+ * have stored the same roster, so two different rosters can never both be complete. From then on, a disk that is not on
+ * the roster is refused. At each start, an acceptor waits until one other acceptor has recorded that start. It also
+ * waits for a majority of its learners in every group, because only learners get its journal position with every vote.
  *
  *   init                 1                              2                              3
  *   │ ── roster ───────▶ │ persist pending{1,2,3}       │ the same                     │ the same
@@ -13,8 +15,8 @@
  *                        │ ── ask{pending} ──────────────────────────────────────────▶ │ the same
  *                        │ persist complete, then speak │
  *
- * Each step can be repeated after a crash: a stored roster is told as it is stored, and never replaced. Questions are
- * answered whatever this acceptor's own standing, or a cluster that starts all at once would wait for itself.
+ * Each step can be repeated after a crash, because a stored roster is reported as it is and never replaced. An acceptor
+ * replies to introductions even before it takes part; otherwise acceptors that all start at once would deadlock.
  */
 import { assert, assertNever } from '../base/assert.ts';
 import type { Disks, Introduction, IntroductionAnswer, Remembered, Roster, RosterState } from './introduction.ts';
@@ -22,13 +24,16 @@ import { contradiction, contradictionOfPast, remember, sameDisks, sameStart, wit
 import type { Refusal } from './refusals.ts';
 import type { Machine, Moment } from '../base/step.ts';
 
-/** Interval between questions to an acceptor while this one is not ready. Milliseconds. */
+/** Milliseconds between introductions to each other acceptor while this one is not yet taking part. */
 export const ASK_EVERY_MS = 250;
-/** Interval between questions to an acceptor without a record of this start, once this one is ready. Milliseconds. */
+/** Milliseconds between introductions to an acceptor that has no record of this start, once this one takes part. */
 export const MISSING_EVERY_MS = 1_000;
-/** Interval between reports of start and position to an acceptor that has a record of this start. Milliseconds. */
+/** Milliseconds between reports of the start and position to an acceptor that has a record of this start. */
 export const ANNOUNCE_EVERY_MS = 10_000;
-/** Time for the other acceptors to object after the first one has recorded this start. It only improves detection. Milliseconds. */
+/**
+ * Milliseconds to wait for objections from the other acceptors after the first one has recorded this start. The wait
+ * only improves the detection of rollbacks.
+ */
 export const OBJECTION_MS = 500;
 
 export interface RosterSettings {
@@ -40,42 +45,61 @@ export interface RosterSettings {
 }
 
 export type RosterEvent =
-  /** The first event, sent once. `position`: the newest journal position on the disk. `learners`: those on record there, in their groups. */
+  /**
+   * The first event, sent once. `position` is the newest journal position on the disk. `learners` has the ids of the
+   * learners on record there, as one array per group.
+   */
   | {
       readonly kind: 'started';
       readonly state: RosterState;
       readonly position: number;
       readonly learners?: readonly (readonly number[])[];
     }
-  /** Init hands over the first roster. It is taken only by a disk that has none, and that it names. */
+  /**
+   * `synodctl init` supplies the first roster. It is accepted only if this disk has no roster yet and is on the new
+   * one.
+   */
   | { readonly kind: 'initialise'; readonly disks: Disks }
   | { readonly kind: 'answered'; readonly from: number; readonly answer: IntroductionAnswer }
   | { readonly kind: 'asked'; readonly introduction: Introduction; readonly token: number }
-  /** The asker may not be who it says. It is told what is stored, which may stop it, and nothing is taken from it. */
+  /**
+   * An introduction from a caller whose identity is not verified. It gets the stored state in reply, which may make it
+   * stop, but nothing that it reports is used.
+   */
   | { readonly kind: 'asked-in-doubt'; readonly introduction: Introduction; readonly token: number }
   /** The state of the `persist` effect with this token is durable. */
   | { readonly kind: 'persisted'; readonly token: number }
-  /** At least every 250 ms until it speaks, then every second. `position`: the newest synced journal position. */
+  /**
+   * Sent at least every 250 ms until the acceptor takes part, then every second. `position` is the newest synced
+   * journal position.
+   */
   | { readonly kind: 'tick'; readonly position: number }
   /** Report start and position to all acceptors now, for example before the process ends. */
   | { readonly kind: 'announce'; readonly position: number }
   /** A learner connects. */
   | ({ readonly kind: 'learner' } & Greeting)
-  /** An operator has this start go on without a learner. */
+  /** An operator allows this start to continue without waiting for this learner. */
   | { readonly kind: 'excuse'; readonly learner: number }
-  /** The configuration is closed (R17). Learners go on to the next one and drop their records, so none is waited for. */
+  /**
+   * The configuration is closed (R17). Learners move to the next one and drop their records, so this start stops
+   * waiting for them.
+   */
   | { readonly kind: 'closed' };
 
-/** What a learner says when it connects. */
+/** What a learner reports when it connects. */
 export interface Greeting {
   readonly learner: number;
-  /** Its record of this acceptor. */
+  /** The learner's record of this acceptor. */
   readonly remembered: Remembered | undefined;
-  /** The roster that it has learned from. */
+  /** The roster of the acceptors from which the learner got its data. */
   readonly roster: Disks | undefined;
 }
 
-/** What a refusal has found. `behind`: a record names entries or a start that this disk lacks. That stays true, but further starts would hide it. */
+/**
+ * What a refusal has found out about this disk. `empty`: it is an empty disk in the place of another. `behind`: another
+ * member's record shows entries or a start that this disk lacks. That remains true, although further starts would hide
+ * it.
+ */
 export type Finding = 'empty' | 'behind';
 
 export type RosterEffect =
@@ -87,8 +111,9 @@ export type RosterEffect =
   /** From now on, this acceptor may promise, vote and answer reads. Sent once. */
   | { readonly kind: 'speak' }
   /**
-   * The process must end, after the replies before it. Nothing follows. `empty`: the disk is empty, and a complete
-   * roster has another one in its place. The process may then wait to become a member of a later configuration (R17).
+   * The process must end after sending the earlier replies; no effect follows. With the finding `empty`, the disk is
+   * empty and a complete roster has another disk in its place. The process may then wait to join a later configuration
+   * instead (R17).
    */
   | { readonly kind: 'refuse'; readonly refusal: Refusal; readonly finding?: Finding }
   | { readonly kind: 'note'; readonly note: RosterNote };
@@ -111,12 +136,18 @@ interface DeferredReply {
   readonly version: number;
 }
 
-/** One acceptor's part in R5. After `refuse` it does nothing more. */
+/**
+ * Decides whether an acceptor may take part, by checking its disk and start with other members (R5). It ignores all
+ * events after `refuse`.
+ */
 export class RosterKeeper implements Machine<RosterEvent, RosterEffect> {
   readonly #own: RosterSettings;
   readonly #others: readonly number[];
 
-  /** The state to be stored, and the state that is stored; only the latter is ever reported (R3). Versions count changes. */
+  /**
+   * The state to be stored, and the state that is already durable. Only the durable one is ever reported (R3). Each
+   * change increments `#version`.
+   */
   #wanted: RosterState | undefined;
   #durable: RosterState | undefined;
   #version = 0;
@@ -126,9 +157,12 @@ export class RosterKeeper implements Machine<RosterEvent, RosterEffect> {
   #draw = 0;
   #positionAtStart = -1;
   #position = -1;
-  /** The disk had no roster when this start began. */
+  /** Whether the disk had no roster when this start began. */
   #startedWithoutRoster = false;
-  /** The learners that were on record when this start began, by their groups, and those that have told it their records. */
+  /**
+   * The learners that were on record when this start began, by group. `#greeted` has the learners that have connected
+   * since.
+   */
   #awaited: Set<number>[] = [];
   readonly #greeted = new Set<number>();
 
@@ -136,14 +170,17 @@ export class RosterKeeper implements Machine<RosterEvent, RosterEffect> {
   readonly #withoutRoster = new Set<number>();
   /** Acceptors that have stored the same roster, pending or complete. */
   readonly #holders = new Set<number>();
-  /** Another acceptor calls the same roster complete, so all have stored it. */
+  /** Whether another acceptor has reported the same roster as complete, which proves that all have stored it. */
   #proven = false;
   /** Acceptors with a different roster. */
   readonly #foreigners = new Set<number>();
   /** Acceptors that have introduced themselves to this start. */
   readonly #askers = new Set<number>();
   readonly #answered = new Set<number>();
-  /** Acceptors with a durable record of this start, and the time of the first such reply; before it, that of the start. */
+  /**
+   * The acceptors that have a durable record of this start. `#witnessedAt` is when the first of them replied, or the
+   * time of the start until then.
+   */
   readonly #witnesses = new Set<number>();
   #witnessedAt = 0;
   readonly #askAt = new Map<number, number>();
@@ -171,12 +208,14 @@ export class RosterKeeper implements Machine<RosterEvent, RosterEffect> {
     });
   }
 
-  /** How this start introduces itself. Only after `started`. */
+  /** The introduction that this acceptor currently sends. Valid only after the `started` event. */
   get present(): Introduction {
     return this.#introduction(this.#position);
   }
 
-  /** What others should remember if this start reports `position`. Only after `started`. */
+  /**
+   * Returns the record that others should keep if this start reports `position`. Valid only after the `started` event.
+   */
   recordAt(position: number): Remembered {
     return { ...this.#self(), position };
   }
@@ -251,19 +290,21 @@ export class RosterKeeper implements Machine<RosterEvent, RosterEffect> {
     if (state.roster.kind === 'none' && isOwn) this.#want({ ...state, roster: { kind: 'pending', disks } });
   }
 
-  /** Another acceptor introduces itself. It always gets a reply, but its message may also end this process. */
+  /**
+   * Handles another acceptor's introduction. The asker gets a reply, even if what it reports makes this process end.
+   */
   #onAsked(asker: Introduction, token: number, out: RosterEffect[]): void {
     const objection = asker.acceptor === this.#own.acceptor ? this.#onDuplicateId(asker) : this.#learnFrom(asker, out);
     if (objection === undefined) {
       this.#rememberAsker(asker);
-      // The last question to it may have come before it began.
+      // Ask this acceptor again at once: the last introduction may have been sent before it was running.
       if (!this.#askers.has(asker.acceptor) && !this.#answered.has(asker.acceptor)) this.#askAt.delete(asker.acceptor);
       this.#askers.add(asker.acceptor);
-      // R3: the reply contains only durable state, and waits for what this question has changed.
+      // R3: the reply may contain only durable state, so defer it until the changes from this introduction are stored.
       this.#deferredReplies.push({ token, asker, version: this.#version });
       return this.#release(out);
     }
-    // The other acceptor must learn of the disagreement; otherwise only one of the two would stop.
+    // Reply before stopping. The other acceptor must learn of the disagreement, or only one of the two would stop.
     if (this.#durableVersion > 0) this.#reply(token, asker, out);
     this.#refuse(objection, out, this.#isReplacement(asker) ? 'empty' : undefined);
   }
@@ -276,7 +317,8 @@ export class RosterKeeper implements Machine<RosterEvent, RosterEffect> {
 
   #onAnswered(from: number, answer: IntroductionAnswer, moment: Moment, out: RosterEffect[]): void {
     const { introduction, remembered } = answer;
-    // Not an acceptor of this configuration, or reached at another one's address: its message is ignored.
+    // Ignore a reply from an acceptor that is not in this configuration, or that answered at another acceptor's
+    // address.
     if (introduction.acceptor !== from || !this.#others.includes(from)) return;
     this.#answered.add(from);
     if (remembered !== undefined) this.#object(`acceptor ${from}`, remembered, out);
@@ -302,7 +344,7 @@ export class RosterKeeper implements Machine<RosterEvent, RosterEffect> {
     this.#writing = undefined;
     const { roster } = writing.state;
     if (roster.kind !== before) {
-      // Other acceptors wait for this change, so they are told without waiting for the next interval.
+      // Other acceptors are waiting for this change, so send it without waiting for the next interval.
       this.#askAt.clear();
       if (roster.kind !== 'none')
         out.push({
@@ -313,23 +355,25 @@ export class RosterKeeper implements Machine<RosterEvent, RosterEffect> {
     this.#release(out);
   }
 
-  /** Handles what an acceptor reports about its roster. Returns why this process must end, if it must. */
+  /** Handles the roster that another acceptor reports. Returns a refusal if this process must end. */
   #learnFrom(reported: Introduction, out: RosterEffect[]): Refusal | undefined {
     const mine = this.#state().roster;
     const theirs = reported.roster;
     if (mine.kind === 'none') return this.#learnWithoutRoster(reported);
     if (theirs.kind === 'none' || sameDisks(mine.disks, theirs.disks)) {
       this.#foreigners.delete(reported.acceptor);
-      // A disk that is not on the roster is refused by its own process, which learns of the roster from the reply.
+      // Only note a disk that is not on the roster. Its own process will stop when it sees the roster in the reply.
       if (mine.disks.get(reported.acceptor) !== reported.disk) this.#noteForeign(reported, out);
       else if (theirs.kind !== 'none') this.#holders.add(reported.acceptor);
       if (theirs.kind === 'complete') this.#proven = true;
       return undefined;
     }
-    // R5: a stored roster is never replaced. If a pending one meets another, neither can ever be stored by all.
+    // R5: a stored roster is never replaced. If this pending roster differs from another acceptor's, neither can ever
+    // be stored by all.
     if (mine.kind === 'pending')
       return { kind: 'rosters-differ', by: reported, mine: mine.disks, theirs: theirs.disks };
-    // A complete roster is not abandoned because of one foreign acceptor. More than half of all acceptors are no accident.
+    // With a complete roster, stop only if more than half of all acceptors have a different one. A single foreign
+    // acceptor must not stop this one.
     this.#foreigners.add(reported.acceptor);
     this.#noteForeign(reported, out);
     if (this.#foreigners.size * 2 <= this.#own.acceptors.length) return undefined;
@@ -351,13 +395,17 @@ export class RosterKeeper implements Machine<RosterEvent, RosterEffect> {
     // Complete means that every disk has stored it, including this one, which must have lost it since.
     if (theirs.kind === 'complete')
       return { kind: 'lost-roster', evidence: `acceptor ${reported.acceptor} has this disk on its roster` };
-    // Init has bound this disk, and may have been cut off before it came here.
+    // The other acceptor's pending roster includes this disk, so adopt it. Init may have been interrupted before it
+    // reached this acceptor.
     this.#want({ ...this.#state(), roster: { kind: 'pending', disks: theirs.disks } });
     if (theirs.disks.get(reported.acceptor) === reported.disk) this.#holders.add(reported.acceptor);
     return undefined;
   }
 
-  /** Another process with the same acceptor id: it uses a copy of the disk, or an empty one. The later start continues. */
+  /**
+   * Handles another process with this acceptor's id, which runs on a copy of this disk or on an empty one. Returns a
+   * refusal if it is a later start of the same disk.
+   */
   #onDuplicateId(asker: Introduction): Refusal | undefined {
     if (asker.disk !== this.#own.disk || asker.start <= this.#self().start) return undefined;
     const evidence = `says that it is start ${asker.start} of the same disk, and this is start ${this.#self().start}`;
@@ -366,18 +414,20 @@ export class RosterKeeper implements Machine<RosterEvent, RosterEffect> {
 
   #rememberAsker(asker: Introduction): void {
     const state = this.#state();
-    // Records are useful only for disks that can take part, and those have stored the roster. Therefore a record also proves that.
+    // Record only acceptors that have stored the same roster, since no others can take part. A record therefore also
+    // proves that its subject had the roster.
     if (!this.#isOnRoster(asker) || asker.acceptor === this.#own.acceptor) return;
     const before = state.remembered.get(asker.acceptor);
     const after = remember(before, asker);
     if (after !== before) this.#want({ ...state, remembered: new Map(state.remembered).set(asker.acceptor, after) });
   }
 
-  /** Ends this process if a record shows that the disk was once further than it is now (R5). */
+  /** R5: refuses to take part if another member's record shows that this disk was rolled back or has lost its data. */
   #object(who: string, remembered: Remembered, out: RosterEffect[], isOfOtherDisk = false): void {
     const own = { ...this.#self(), position: this.#positionAtStart };
     const isBare = this.#state().roster.kind === 'none';
-    // Only starts with the roster are recorded. An earlier start had stored it, but this disk came without it.
+    // Only starts that had the roster are recorded. So a record of an earlier start means that a disk without a roster
+    // has lost it.
     const hasLostRoster = this.#startedWithoutRoster && !sameStart(own, remembered);
     const evidence = this.contradiction(own, remembered);
     const finding = isOfOtherDisk && isBare ? 'empty' : undefined;
@@ -386,7 +436,10 @@ export class RosterKeeper implements Machine<RosterEvent, RosterEffect> {
     else if (evidence !== undefined) this.#refuse({ kind: 'outdated-disk', who, evidence }, out, 'behind');
   }
 
-  /** A learner answers by its id, also with a new disk: what its lost one knew cannot be had by waiting. */
+  /**
+   * Checks a connecting learner's record, and counts the learner as having replied. It counts even with a new disk,
+   * because waiting cannot bring back the records on its lost one.
+   */
   #onLearner({ learner, remembered, roster }: Greeting, out: RosterEffect[]): void {
     const isOfOtherDisk = roster !== undefined && roster.get(this.#own.acceptor) !== this.#own.disk;
     if (remembered !== undefined) this.#object(`learner ${learner}`, remembered, out, isOfOtherDisk);
@@ -396,7 +449,7 @@ export class RosterKeeper implements Machine<RosterEvent, RosterEffect> {
   #advance(moment: Moment, out: RosterEffect[]): void {
     const state = this.#state();
     const stored = this.#durable?.roster.kind;
-    // R3: no decision before the start itself is durable.
+    // R3: decide nothing until the number of this start is durable.
     if (this.#durableVersion === 0) return;
     if (state.roster.kind === 'none') return;
     if (state.roster.kind === 'pending') {
@@ -409,10 +462,14 @@ export class RosterKeeper implements Machine<RosterEvent, RosterEffect> {
     out.push({ kind: 'speak' });
   }
 
-  /** R5: at least one other acceptor has recorded this start, most learners have answered, and acceptors that can be reached had time to object. */
+  /**
+   * R5: whether at least one other acceptor has recorded this start, a majority of each group's learners has replied,
+   * and the reachable acceptors have had time to object.
+   */
   #isWitnessed(now: number): boolean {
     if (this.#others.length > 0 && this.#witnesses.size === 0) return false;
-    // Acceptors hear of the position only now and then. Learners hear of it with every vote.
+    // Learners are needed too: they receive the journal position with every vote, whereas other acceptors get it only
+    // periodically.
     if (this.missingLearners.length > 0) return false;
     return this.#others.every((id) => this.#answered.has(id)) || now - this.#witnessedAt >= OBJECTION_MS;
   }
@@ -429,7 +486,8 @@ export class RosterKeeper implements Machine<RosterEvent, RosterEffect> {
       if (now < (this.#askAt.get(to) ?? now)) continue;
       const witness = this.#witnesses.has(to);
       this.#askAt.set(to, now + (!this.#speaking ? ASK_EVERY_MS : witness ? ANNOUNCE_EVERY_MS : MISSING_EVERY_MS));
-      // An acceptor without a record of this start is told the position at which the disk started, to compare it with its record.
+      // Until an acceptor has recorded this start, send it the position at which the start began. Later writes could
+      // hide a rollback when it compares that with its record.
       out.push({ kind: 'ask', to, introduction: this.#introduction(witness ? this.#position : this.#positionAtStart) });
     }
   }
@@ -442,7 +500,8 @@ export class RosterKeeper implements Machine<RosterEvent, RosterEffect> {
 
   #reply(token: number, asker: Introduction, out: RosterEffect[]): void {
     const isDuplicate = asker.acceptor === this.#own.acceptor && asker.disk === this.#own.disk;
-    // A record is about the disk on the roster. A disk that is not on it is refused because of the roster in this reply.
+    // Include the record only if the asker's disk is the one on the roster. Any other disk stops when it sees the
+    // roster in this reply.
     const roster = this.#durable?.roster;
     const isOnRoster =
       roster !== undefined && roster.kind !== 'none' && roster.disks.get(asker.acceptor) === asker.disk;
@@ -517,12 +576,12 @@ export class RosterKeeper implements Machine<RosterEvent, RosterEffect> {
     return starting('waiting a moment for acceptors that may object to this start');
   }
 
-  /** The rule that makes a roster complete. Tests replace it to check that the fault is found. */
+  /** Whether enough acceptors have stored the roster to make it complete. Tests override this to inject a bug. */
   protected heldByAll(holders: number, others: number): boolean {
     return holders === others;
   }
 
-  /** The rule that detects an older disk. Tests replace it to check that the fault is found. */
+  /** Returns the evidence if a record shows that this disk was rolled back. Tests override this to inject a bug. */
   protected contradiction(own: Remembered, remembered: Remembered): string | undefined {
     return contradiction(own, remembered) ?? contradictionOfPast(this.#state(), remembered);
   }

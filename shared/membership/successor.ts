@@ -1,7 +1,8 @@
 /**
- * The next change of a cluster is one decree, which its acceptors choose by Basic Paxos: either a successor of the configuration (R17), or
- * of the list of members (R18). So the two cannot change at the same time. The promise and the vote are stored beside the journal, not in
- * a log. So no proposer can fill the place with a no-op, and a full journal does not stand in the way.
+ * The acceptors choose the next change of a cluster as a single decree of Basic Paxos. The decree is either a new
+ * configuration (R17) or a new member list (R18), so the two cannot change at the same time. Its promise and vote are
+ * stored outside the journal and in no log. So no proposer can fill its place with a no-op, and a full journal does not
+ * block a change.
  */
 import { BALLOT_ZERO, compareBallots } from '../paxos/ballot.ts';
 import type { Ballot } from '../paxos/ballot.ts';
@@ -10,7 +11,10 @@ import type { Configuration } from './configuration.ts';
 import { NO_MEMBERS } from './member-list.ts';
 import type { ClusterMembers } from './member-list.ts';
 
-/** What a decree follows: the id of a configuration, and the number of a list of members. */
+/**
+ * Identifies a decree by the state that it changes: the id of the current configuration, and the number of the current
+ * member list.
+ */
 export interface Decree {
   readonly configuration: string;
   readonly memberList: number;
@@ -22,7 +26,7 @@ export function isConfiguration(successor: Successor): successor is Configuratio
   return 'quorum' in successor;
 }
 
-/** One acceptor's part in the decree. */
+/** One acceptor's promise and vote in a decree. */
 export interface Register {
   readonly promised: Ballot;
   readonly vote: { readonly ballot: Ballot; readonly successor: Successor } | undefined;
@@ -30,12 +34,15 @@ export interface Register {
 
 /** What an acceptor's disk keeps about configurations. */
 export interface ConfigurationState {
-  /** The newest last. Empty before the first change, unless a standby has changed its cluster. Every configuration but the newest is closed. */
+  /**
+   * The known configurations, oldest first; all but the newest are closed. It is empty before the first change, unless
+   * a standby has changed its cluster.
+   */
   readonly history: readonly Configuration[];
   /** The journals on this disk, by the number of their configuration. Without a history there is only that of the first. */
   readonly journals: readonly { readonly number: number; readonly isComplete: boolean }[];
   readonly members: ClusterMembers;
-  /** About the decree that follows the newest configuration and this list. */
+  /** The promise and vote for the decree that follows the newest configuration and `members`. */
   readonly register: Register;
 }
 
@@ -46,7 +53,10 @@ export const NO_CHANGE: ConfigurationState = {
   register: { promised: BALLOT_ZERO, vote: undefined },
 };
 
-/** Phase 1 without a successor, phase 2 with one. The request is granted if its ballot is the promise afterwards. */
+/**
+ * Applies a Prepare (without `successor`) or an Accept (with one), and returns the new register. The request was
+ * granted if the result's promise equals `ballot`.
+ */
 export function grant(register: Register, ballot: Ballot, successor: Successor | undefined): Register {
   if (compareBallots(ballot, register.promised) < 0) return register;
   return { promised: ballot, vote: successor === undefined ? register.vote : { ballot, successor } };
@@ -59,8 +69,9 @@ export function highestVote(promises: readonly Register[]): Successor | undefine
 }
 
 /**
- * The state of an acceptor that hears of newer configurations. Of its journals it keeps that of the configuration before the newest. Older
- * ones are not needed: only complete acceptors vote on a successor, so a phase-2 quorum has inherited from them.
+ * Returns an acceptor's state after it has learned of newer configurations. Of its journals, it keeps only that of the
+ * second newest configuration. Older ones are not needed: only acceptors that have inherited everything vote on a
+ * successor, so a phase-2 quorum already has their contents.
  */
 export function withNewer(state: ConfigurationState, reported: readonly Configuration[]): ConfigurationState {
   const oldest = reported[0]?.number ?? Infinity;
@@ -73,7 +84,10 @@ export function withNewer(state: ConfigurationState, reported: readonly Configur
   };
 }
 
-/** The state of an acceptor that knows this list to be chosen. A newer one ends the decree that the register was about. */
+/**
+ * Returns an acceptor's state after it has learned that this member list is chosen. A newer list decides the current
+ * decree, so the register is reset.
+ */
 export function withMembers(state: ConfigurationState, members: ClusterMembers): ConfigurationState {
   return members.number > state.members.number ? { ...state, members, register: NO_CHANGE.register } : state;
 }

@@ -1,4 +1,7 @@
-/** What zones mean for a cluster. A zone is a set of machines that may fail together; a member without one is taken to fail alone. */
+/**
+ * Works out which zone failures a cluster survives. A zone is a set of machines that may fail together; a member
+ * without a zone is assumed to fail alone.
+ */
 import { isStoreLog } from '../machine/stores.ts';
 import type { HolderRule } from '../paxos/acceptor/holders.ts';
 import { holdersFor, toleratedLosses } from '../paxos/quorum/losses.ts';
@@ -42,9 +45,10 @@ export function findZoneRisk(
 }
 
 /**
- * R10: which learners must hold a slot before acceptors trim it. One of them must be left after any loss that leaves a quorum: that of
- * any N machines, and that of a zone. A list with too few learners for that needs all of them, but no fewer than `countMin`. For a
- * store, only the learners of its group count (R19).
+ * R10: builds the rule for which learners must hold a slot before acceptors trim it. One holder must survive any loss
+ * that leaves the acceptors a quorum, whether of any N machines or of a zone. If the list has too few learners for
+ * that, all of them are needed, and never fewer than `countMin`. For a store, only the learners of its group count
+ * (R19).
  */
 export function makeHolderRule(list: ClusterMembers, voters: Voters | undefined, countMin: number): HolderRule {
   const losses = voters === undefined ? 0 : toleratedLosses(voters.quorum);

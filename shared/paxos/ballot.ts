@@ -21,8 +21,9 @@ export type BallotKind = typeof FAST | typeof CLASSIC;
 export const BALLOT_ZERO: Ballot = { round: 0, proposer: 0, incarnation: '0000000000000000', kind: FAST };
 
 /**
- * Marks a value that an acceptor inherited from the configuration before (R17). It ranks below every ballot, so R8 takes it only where no
- * promise has a vote. Nobody owns it, and nothing is chosen at it.
+ * The pseudo-ballot of a value that an acceptor inherited from the previous configuration (R17). It ranks below every
+ * real ballot, so phase 1 selects such a value only if no promise reports a vote in the slot (R8). No proposer owns
+ * this ballot, and nothing is chosen at it.
  */
 export const INHERITED: Ballot = { ...BALLOT_ZERO, round: -1, kind: CLASSIC };
 
@@ -52,13 +53,13 @@ export function isFast(ballot: Ballot): boolean {
   return ballot.kind === FAST;
 }
 
-/** One start of a proposer. It owns all ballots with its incarnation. */
+/** One run of a proposer process. It owns all ballots with its id and incarnation. */
 export interface Owner {
   readonly proposer: number;
   readonly incarnation: string;
 }
 
-/** True if this start of a proposer, and no other, may use the ballot. */
+/** Whether the ballot belongs to this run of a proposer, which is then the only one that may use it. */
 export function ownedBy(ballot: Ballot, owner: Owner): boolean {
   return ballot.proposer === owner.proposer && ballot.incarnation === owner.incarnation;
 }
@@ -73,7 +74,10 @@ export function successor(fast: Ballot): Ballot {
   return { ...fast, kind: CLASSIC };
 }
 
-/** `3.p1.9f86d081` : round, proposer, the start of the incarnation; a fast ballot ends in `f`. */
+/**
+ * Formats a ballot as `3.p1.9f86d081`: round, proposer id, and the first digits of the incarnation. A fast ballot gets
+ * an extra `f`.
+ */
 export function formatBallot(ballot: Ballot): string {
   if (ballot.round <= 0) return isInherited(ballot) ? 'inherited' : '0';
   const fast = ballot.kind === FAST ? 'f' : '';

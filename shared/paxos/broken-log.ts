@@ -10,12 +10,12 @@ export class BrokenLog extends Error {
   override readonly name = 'BrokenLog';
 }
 
-/** Abandons the log unless the condition holds. `rule`: the rule that another member broke, for example `R8`. */
+/** Throws `BrokenLog` unless the condition holds. `rule` is the rule that another member broke, for example `R8`. */
 export function checkLog(condition: boolean, rule: string, message: () => string): asserts condition {
   if (!condition) throw new BrokenLog(`${rule}: ${message()}`);
 }
 
-/** Abandons the log if an acceptor has another value at this proposer's classic ballot. */
+/** Throws `BrokenLog` if an acceptor has voted for a different value at this proposer's own classic ballot. */
 export function checkNoConflict({ reason, ballot, first }: Rejected): void {
   checkLog(
     reason !== 'conflict',
@@ -25,12 +25,12 @@ export function checkNoConflict({ reason, ballot, first }: Rejected): void {
   );
 }
 
-/** Acceptors refuse any ballot with this round. */
+/** The reason to report when acceptors reject a ballot because its round is above the limit. */
 export function roundsUsedUp(): string {
   return 'its ballots are used up: acceptors promised a round near 2^52, the limit';
 }
 
-/** The next free slot is beyond the end of every log. */
+/** The reason to report when the next free slot is beyond the maximum length of a log. */
 export function slotsUsedUp(next: number): string {
   return `acceptors say that slots up to ${next - 1} are used, and a log ends at slot 2^52`;
 }

@@ -1,30 +1,40 @@
 /**
- * The window of a learner's requests for missing values (R14): only so many logs wait for an answer, so the answers set the pace.
+ * Flow control for a learner's requests for missing values (R14). Only a limited number of logs may wait for a reply,
+ * so the replies set the pace.
  *
- * It is narrow while large values arrive. Votes that look missing then mostly wait behind those values, and every request would bring them
- * once more, which delays more logs, and these ask as well.
+ * The window shrinks while large values are arriving. Votes that seem to be missing are then mostly queued behind those
+ * values. Each request would transfer them once more and delay other logs, which would then send requests too.
  */
 import type { Batch } from '../base/batch.ts';
 import { SMALL_VALUE_BYTES } from '../base/limits.ts';
 
-/** How many logs may wait for an answer at most. */
+/** Maximum number of logs that may wait for a reply. */
 export const FETCHES_MAX = 64;
-/** Logs that may wait for an answer. What `usual` leaves of `FETCHES_MAX` is for logs that a reader waits for. */
+/**
+ * How many logs may wait for a reply, normally and while large values arrive. The rest of `FETCHES_MAX` above `usual`
+ * is reserved for logs that a reader waits for.
+ */
 const WINDOW = { usual: 48, large: 4 };
-/** A message with more bytes of values, in all or for each, is large. */
+/** A message is large if its values exceed `bytes` in total or `bytesEach` on average. */
 const LARGE = { bytes: 64 * 1024, bytesEach: SMALL_VALUE_BYTES };
 
 export class FetchWindow {
   readonly #answerMs: number;
-  /** By log, the oldest first. `acceptors`: the positions of those that were asked for values, as bits. */
+  /**
+   * The pending request of each log, oldest first. `acceptors` is the bit mask of the acceptors that were asked for
+   * values.
+   */
   readonly #unanswered = new Map<string, { readonly acceptors: number; readonly at: number }>();
-  /** The acceptors from which an answer can be expected, as bits. Requests to others lead on to other learners, and take no capacity. */
+  /**
+   * Bit mask of the acceptors that are expected to reply. A request to other acceptors takes no place in the window;
+   * the log only moves on to asking learners.
+   */
   #answering = 0;
-  /** When each was heard last, by position. */
+  /** When the last message from each acceptor arrived, by position. */
   readonly #receivedAt = new Map<number, number>();
   #largeAt = -Infinity;
 
-  /** `answerMs`: a request that has no answer for so long counts as lost. */
+  /** A request counts as lost after `answerMs` milliseconds without a reply. */
   constructor(answerMs: number) {
     this.#answerMs = answerMs;
   }
@@ -34,7 +44,10 @@ export class FetchWindow {
     return this.#unanswered.size < (this.#isNarrow(now) ? WINDOW.large : usual);
   }
 
-  /** Whether the log must not repeat its request. */
+  /**
+   * Whether the log must wait for the reply to its last request instead of repeating it. This applies only while large
+   * values arrive.
+   */
   isAwaited(log: string, now: number): boolean {
     return this.#isNarrow(now) && this.#unanswered.has(log);
   }
@@ -61,7 +74,7 @@ export class FetchWindow {
     for (const log of this.#unanswered.keys()) this.onAnswer(log, acceptor);
   }
 
-  /** Answers for a log that was ended do not reach the learner. */
+  /** Frees the place of an ended log in the window, because replies for that log no longer reach the learner. */
   onEnded(log: string): void {
     this.#unanswered.delete(log);
   }

@@ -5,15 +5,15 @@ import { isChosen, describeTallies, type Tally } from './tally.ts';
 
 export interface LearnerLog {
   readonly name: string;
-  /** All slots below have been passed on as chosen. */
+  /** All slots below this one have been emitted as chosen. */
   next: number;
-  /** All slots below are applied. */
+  /** All slots below this one have been applied. */
   applied: number;
-  /** The tallies of every slot, by ballot. The batch of a tally covers exactly these slots. */
+  /** For each range of slots, one tally per ballot. The batch of a tally covers exactly the slots of its range. */
   readonly tallies: RangeMap<readonly Tally[]>;
-  /** Of the values in the tallies. */
+  /** The bytes of the values in `tallies`. */
   bytes: number;
-  /** What the learner's total counts for this log. */
+  /** This log's share of the learner's total memory for tallies, in bytes. */
   memory: number;
   /** The greatest slot with a known vote, −1 for none. */
   head: number;
@@ -54,12 +54,15 @@ export function newLog(name: string, now: number): LearnerLog {
   };
 }
 
-/** The next slot is chosen, but its value has not arrived: the acceptors that voted for it have the value. */
+/**
+ * Returns the tally of the next slot if that slot is chosen but its value has not arrived. The tally's voters have the
+ * value.
+ */
 export function chosenWithoutValue(log: LearnerLog, quorum: QuorumSystem): Tally | undefined {
   return log.tallies.rangeAt(log.next)?.value.find((t) => t.batch === undefined && isChosen(t, quorum));
 }
 
-/** For people; empty if it waits for nothing. */
+/** Describes, for operators, what the log's next slot is waiting for. Empty if it is not waiting. */
 export function waitsFor(log: LearnerLog | undefined, quorum: QuorumSystem): string {
   if (log === undefined) return '';
   if (log.isStopped || log.next > log.head) return '';

@@ -1,20 +1,29 @@
 /** Limits for the votes that a learner keeps, and its timeouts. */
 export interface LearnerOptions {
-  /** Votes are kept for this many slots above the applied ones. Later slots are fetched when their turn comes. */
+  /**
+   * Votes are kept for at most this many slots above the applied ones. Votes for later slots are dropped and fetched
+   * later.
+   */
   readonly windowSlots: number;
-  /** The same limit in bytes of values, per log. */
+  /** Maximum bytes of values in the votes kept for one log. */
   readonly windowBytes: number;
-  /** The same over all logs: above it, a log keeps only the votes for its next slots. At twice as much, not even those. */
+  /**
+   * The memory limit for the votes of all logs, in bytes. Above it, a log keeps only the votes for its next slots.
+   * Above twice the limit, it drops those too.
+   */
   readonly heldBytes: number;
-  /** A gap that closes on its own within this time is ignored: acceptors send many votes in batches. Milliseconds. */
+  /**
+   * Milliseconds to wait before fetching missing slots. Acceptors send votes in batches, so most gaps close on their
+   * own.
+   */
   readonly gapMs: number;
-  /** Without a reply or progress for this long, the next source is asked. Milliseconds. */
+  /** Milliseconds without progress before the next request for missing slots. The delay grows if that does not help. */
   readonly retryMs: number;
-  /** A request that has no answer for so long counts as lost. Milliseconds. */
+  /** Milliseconds after which a request without a reply counts as lost. */
   readonly answerMs: number;
-  /** Number of slots that are requested at once. */
+  /** Maximum number of slots in one request. */
   readonly fetchSlots: number;
-  /** Number of logs that catch up at once. */
+  /** Maximum number of logs that request missing slots in one tick. */
   readonly catchUpLogs: number;
 }
 

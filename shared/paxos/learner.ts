@@ -1,7 +1,10 @@
 /**
- * The learner: counts votes until a quorum of distinct acceptors has voted for a slot at one ballot (R9), and passes on the chosen values
- * in slot order, without gaps (R11). Missing votes are fetched from acceptors or other learners. Acceptors then also say at which ballot the
- * proposer has counted a quorum, and one vote at that ballot will do. If that cannot decide a slot, the learner asks a proposer to complete it.
+ * The learner: counts votes until a quorum of distinct acceptors has voted for a slot at one ballot (R9), and emits the
+ * chosen values in slot order, without gaps (R11).
+ *
+ * Missing votes are fetched from acceptors or other learners. An acceptor's reply also reports the ballots at which a
+ * proposer has counted a quorum; a single vote at such a ballot is enough. If a slot still cannot be decided, the
+ * learner asks a proposer to finish it.
  */
 import { assert, assertNever, InvariantError } from '../base/assert.ts';
 import { Batch } from '../base/batch.ts';
@@ -18,9 +21,12 @@ import type { QuorumSystem } from './quorum/quorum.ts';
 import type { Machine, Moment } from '../base/step.ts';
 import { assertOneChosen, bytesOf, differ, everybody, isChosen, type Tally } from './tally.ts';
 
-/** What a range of tallies counts for without its value. It takes less, but of the heap, which is scarcer than the memory of values. */
+/**
+ * The memory charged for one range of tallies, excluding values. It is more than the real size, because tallies are on
+ * the JavaScript heap, which is scarcer than the buffer memory of values.
+ */
 const TALLY_BYTES = 1024;
-/** R14: a tick looks at so many logs that are behind. */
+/** R14: maximum number of lagging logs that one tick examines. */
 const LOGS_PER_TICK_MAX = 2_000;
 
 export class Learner implements Machine<LearnerEvent, LearnerEffect> {
@@ -29,16 +35,19 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
   readonly #logs = new Map<string, LearnerLog>();
   /** Logs with missing slots below their head. */
   readonly #behind = new Set<LearnerLog>();
-  /** Every log that goes on and is not applied to its end, and those that were touched since `unsettled` last looked. Most logs are idle. */
+  /**
+   * All running logs with unapplied slots, plus those that were used since the last call of `unsettled`. It avoids
+   * scanning all logs, most of which are idle.
+   */
   readonly #touched = new Set<LearnerLog>();
-  /** Those of `#behind` that a reader waits for. They ask first. */
+  /** The lagging logs that a reader waits for. Their requests are sent first. */
   readonly #wanted = new Set<LearnerLog>();
   #fetches: FetchWindow;
   /** The memory of the tallies of all logs. */
   #tallyBytes = 0;
   #out: LearnerEffect[] = [];
   #now = 0;
-  /** The acceptor that is asked for values. Rotates if that does not help. */
+  /** The position of the acceptor that is asked for values. It rotates if requests bring no progress. */
   #source: number;
 
   constructor(quorum: QuorumSystem, source: number, options: Partial<LearnerOptions> = {}) {
@@ -59,7 +68,7 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
     this.#out = [];
     this.#now = moment.now;
     const name = logOf(event);
-    // Also for a log that has stopped since it asked.
+    // Free the log's place in the fetch window, even if the log has stopped since it sent the request.
     if (event.kind === 'acceptor' && event.message.kind === 'fetched')
       this.#fetches.onAnswer(event.message.log, event.from);
     const isForStopped = event.kind === 'replaced' || event.kind === 'ended';
@@ -80,13 +89,16 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
     return this.#out;
   }
 
-  /** R14: forgetting votes is safe. Acceptors keep them, and they are fetched again. */
+  /**
+   * Updates the memory count, and drops the log's votes if the total is too high (R14). That is safe, because they can
+   * be fetched from the acceptors again.
+   */
   #measure(log: LearnerLog): void {
     const memory = log.bytes + TALLY_BYTES * log.tallies.size;
     const hasGrown = memory > log.memory;
     this.#tallyBytes += memory - log.memory;
     log.memory = memory;
-    // One log alone keeps its votes, so that a value of any size can be learned.
+    // Compare only the other logs' memory with the limit, so that a log can always learn a value of any size.
     if (hasGrown && this.#tallyBytes - memory > 2 * this.#options.heldBytes) this.#forgetVotes(log);
   }
 
@@ -107,7 +119,10 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
     this.#behind.delete(log);
   }
 
-  /** A stopped log counts no votes and asks for nothing. But acceptors do not say again how far it reaches when it goes on. */
+  /**
+   * Tracks the extent of a stopped log, which counts no votes and requests nothing. Acceptors will not report the
+   * extent again when the log resumes.
+   */
   #noteForStopped(message: ToLearner): void {
     this.#behind.delete(this.#updateExtent(message));
   }
@@ -140,7 +155,8 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
         const log = this.#log(event.log);
         this.#raiseHead(log, event.slot);
         if (log.next > event.slot || this.#now - log.progressAt < this.#options.gapMs) return;
-        // A reader waits: the interval between requests becomes short again. The source that was asked last still gets its time to reply.
+        // A reader is waiting, so shorten the delay between requests. The source that was asked last still gets its
+        // time to reply.
         shortenRequestDelay(log);
         return void this.#wanted.add(log);
       }
@@ -155,7 +171,10 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
     }
   }
 
-  /** R17: votes count in their own configuration only. The new acceptors say how far the logs reach. */
+  /**
+   * R17: switches to a new configuration. Votes count only in their own configuration, so all tallies are dropped. The
+   * new acceptors report the extent of each log.
+   */
   #onConfigured(quorum: QuorumSystem, source: number): void {
     for (const log of this.#logs.values()) {
       if (!log.isStopped && !this.#touched.has(log)) continue;
@@ -202,7 +221,7 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
     const end = votes.first + votes.count;
     const from = Math.max(votes.first, log.next);
     const limit = log.applied + this.#options.windowSlots;
-    // Votes beyond the limits stay at the acceptors, and are fetched when their turn comes (R14).
+    // R14: ignore votes beyond the memory limits. The acceptors keep them, and they are fetched later.
     const isFull = log.bytes > this.#options.windowBytes || this.#tallyBytes > this.#options.heldBytes;
     if (from >= end || end > limit || (isFull && from > log.next)) return;
     if (!isFast(votes.ballot)) this.#count(log, acceptor, votes, undefined, from, end);
@@ -230,7 +249,7 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
       const tallies = old ?? [];
       const mine = tallies.find((t) => sameBallot(t.ballot, votes.ballot) && t.identity === identity);
       if (mine?.batch === undefined && batch !== undefined) log.bytes += batch.bytes.length;
-      // A set of acceptors, so that a repeated vote counts once (R9).
+      // R9: `voters` is a bit mask of acceptors, so a repeated vote counts once.
       const next: Tally = {
         ballot: votes.ballot,
         identity,
@@ -251,7 +270,10 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
     });
   }
 
-  /** R9: only votes at that very ballot are for the chosen values. An acceptor outside the quorum may have an older one. */
+  /**
+   * Marks slots as chosen because a proposer has counted a quorum. R9: this applies only to votes at exactly that
+   * ballot, since an acceptor outside the quorum may have an older vote for another value.
+   */
   #onChosenAt(log: LearnerLog, { ballot, from, to }: ChosenAt): void {
     const matches = (tally: Tally): boolean => sameBallot(tally.ballot, ballot) && tally.identity === undefined;
     for (const range of log.tallies.within(from, to))
@@ -270,19 +292,19 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
     const from = Math.max(first, log.next);
     if (from >= end || from > log.applied + this.#options.windowSlots) return;
     const part = batch.slice(from - first, Math.min(end, from + LIMITS.slotsAheadMax) - first);
-    // Tallies at fast ballots cover one slot each.
+    // A tally at a fast ballot covers a single slot, so split the batch.
     const pieces = isFast(ballot) ? part.values().map((value) => Batch.of([value])) : [part];
     for (const [i, piece] of pieces.entries()) this.#takeChosen(log, from + i, piece, ballot);
     this.#deliver(log);
   }
 
-  /** Values that another learner has as chosen take the place of the votes in their slots. */
+  /** Replaces the tallies of these slots with values that another learner reports as chosen. */
   #takeChosen(log: LearnerLog, from: number, batch: Batch, ballot: Ballot): void {
     const cut = batch.cutter(0);
     log.tallies.update(from, from + batch.count, (old = [], a, b) => {
       const part = cut(b - a).detached();
       const identity = isFast(ballot) ? identityOfOne(part) : undefined;
-      // A chosen value stays chosen, so it needs no more votes.
+      // Record all acceptors as voters, so that the value counts as chosen without any further vote.
       const taken: Tally = { ballot, identity, voters: everybody(this.#quorum), batch: part };
       const rival = old.find((t) => isChosen(t, this.#quorum));
       assert(
@@ -295,7 +317,7 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
     });
   }
 
-  /** Passes on the chosen values that continue the log. */
+  /** Emits the chosen values from `log.next` on, up to the first slot that is undecided or lacks its value. */
   #deliver(log: LearnerLog): void {
     const from = log.next;
     for (let range = log.tallies.rangeAt(from); range !== undefined; range = log.tallies.rangeAt(log.next)) {
@@ -316,7 +338,7 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
     if (log.next > log.head) this.#behind.delete(log);
   }
 
-  /** Notes how far an acceptor says that a log reaches, and where it begins. */
+  /** Updates a log's head and floor from an acceptor's message, and returns the log. */
   #updateExtent(message: ToLearner): LearnerLog {
     const log = this.#log(message.log);
     if (message.kind !== 'votes') log.floor = Math.max(log.floor, message.floor);
@@ -324,7 +346,7 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
     return log;
   }
 
-  /** The slots up to this one are asked for if they do not come. */
+  /** Records that the log reaches at least slot `head`. Slots up to it are requested if their votes do not arrive. */
   #raiseHead(log: LearnerLog, head: number): void {
     log.head = Math.max(log.head, head);
     if (log.head < log.next || this.#behind.has(log)) return;
@@ -340,7 +362,7 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
       this.#out.push({ kind: 'note', note: { kind: 'applied', log: name, first, count: next - first } });
     log.applied = Math.max(log.applied, next);
     if (next > log.next) {
-      // Copied from another learner.
+      // The replica is ahead of the counted votes, because it copied these slots from another learner.
       log.next = next;
       log.tallies.dropBelow(next);
       log.bytes = 0;
@@ -354,7 +376,10 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
       log.progressAt = Math.min(log.progressAt, this.#now - this.#options.gapMs);
   }
 
-  /** A copy took the place of the log. It may end below what was learned before, which is learned again then. */
+  /**
+   * Handles a log that was replaced by a copy. If the copy ends below the slots already learned, those are learned
+   * again.
+   */
   #onReplaced(name: string, next: number): void {
     const log = this.#log(name);
     log.isStopped = false;
@@ -368,9 +393,11 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
 
   #onFetched(log: LearnerLog, fetched: Fetched): void {
     for (const chosen of fetched.chosen ?? []) this.#onChosenAt(log, chosen);
-    // The next slot is still being voted on. A request now would be in vain, and the one after it would have to wait longer.
+    // The next slot is still being voted on. Another request now would bring nothing, and would lengthen the delay
+    // before the next one.
     if (fetched.watermark <= log.next && log.tallies.rangeAt(log.next) !== undefined) return;
-    // The whole reply was useful and more slots are missing: request the next part immediately, but only once.
+    // If the reply filled its whole range and more slots are missing, request the next part at once. Comparing with
+    // `askedFrom` keeps the replies of several acceptors from each causing a request.
     const isDone = log.next >= fetched.until && log.next > log.askedFrom && fetched.from === log.askedFrom;
     if (isDone && log.next <= log.head && log.next - log.applied < this.#options.windowSlots / 2) this.#ask(log);
   }
@@ -389,7 +416,7 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
     let toLookAt = Math.min(this.#behind.size, LOGS_PER_TICK_MAX);
     for (const log of this.#behind) {
       if (toLookAt-- === 0 || left === 0 || !this.#fetches.hasCapacity(false, this.#now)) return;
-      // Round robin, so that logs that no member can help do not keep others from asking.
+      // Move the log to the end of the set, so that logs that never make progress do not starve the others.
       this.#behind.delete(log);
       if (log.next > log.head) continue;
       this.#behind.add(log);
@@ -398,7 +425,7 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
   }
 
   #askIfDue(log: LearnerLog, full: ReadonlySet<string>): boolean {
-    // Chosen slots that are not applied yet come first: more requests would only fill the queue.
+    // Request nothing while many chosen slots wait to be applied: more values would only lengthen that queue.
     if (log.applied < log.next && log.next - log.applied >= this.#options.windowSlots / 2) return false;
     if (log.next > log.head || full.has(log.name) || this.#fetches.isAwaited(log.name, this.#now)) return false;
     if (this.#now - log.progressAt < requestDelayMs(log, this.#options)) return false;
@@ -418,9 +445,9 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
     this.#fetches.onAsked(log.name, askedForValues, this.#now);
   }
 
-  // ── for people ───────────────────────────────────────────────────────────────────────────────────────────────────────
+  // ── status ─────────────────────────────────────────────────────────────────────────────────────────────────────────
 
-  /** The progress of each log, and how far it is known to reach. Without stopped logs. */
+  /** Yields the progress and the known extent of each log, except stopped logs. */
   *status(names = this.names()): IterableIterator<LearnerLogStatus> {
     for (const name of names) {
       const log = this.#logs.get(name);
@@ -429,21 +456,24 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
     }
   }
 
-  /** The same for the logs that have slots which are not applied. Idle and stopped logs cost no time. */
+  /** Like `status`, but only for logs with unapplied slots. It does not scan idle or stopped logs. */
   unsettled(): IterableIterator<LearnerLogStatus> {
     for (const log of this.#touched)
       if (log.isStopped || log.applied >= Math.max(log.head + 1, log.next, log.floor)) this.#touched.delete(log);
     return this.status(Array.from(this.#touched, ({ name }) => name));
   }
 
-  /** The logs of which acceptors have dropped slots that are not applied. Much faster than a search in `unsettled`. */
+  /**
+   * Yields the logs in which acceptors have trimmed slots that this learner has not applied. Much faster than filtering
+   * `unsettled`.
+   */
   belowFloor(): IterableIterator<LearnerLogStatus> {
     const names: string[] = [];
     for (const { name, applied, floor } of this.#touched) if (applied < floor) names.push(name);
     return this.status(names);
   }
 
-  /** Every log that has begun, stopped ones too. */
+  /** Returns the names of all known logs, including stopped ones. */
   names(): Iterable<string> {
     return this.#logs.keys();
   }
@@ -453,12 +483,14 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
     return (this.#logs.get(log)?.head ?? -1) + 1;
   }
 
-  /** The greatest floor that an acceptor has named. */
+  /** Returns the highest floor that an acceptor has reported for the log. */
   floor(log: string): number {
     return this.#logs.get(log)?.floor ?? 0;
   }
 
-  /** What a log waits for: `slot 17 has votes of 1 acceptor at 3.1…, quorum is any 2 of 3`. Empty if it waits for nothing. */
+  /**
+   * Describes, for operators, what the log's next slot is waiting for, such as more votes. Empty if it is not waiting.
+   */
   waitsFor(name: string): string {
     return waitsFor(this.#logs.get(name), this.#quorum);
   }
@@ -468,7 +500,7 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
   }
 }
 
-/** The last slot that a message says to have a vote or to be chosen; −1 for none. */
+/** Returns the highest slot that the message shows to have a vote or to be chosen, or −1 if there is none. */
 function lastSlotOf(message: ToLearner): number {
   return message.kind === 'votes'
     ? message.first + message.count - 1

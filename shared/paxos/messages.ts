@@ -1,5 +1,5 @@
 /**
- * What the roles say to one another about consensus, as plain data. `wire` turns these into protobuf and back; nothing here
+ * The consensus messages between the roles, as plain data. `wire` turns these into protobuf and back; nothing here
  * knows bytes on a network. Slots are whole numbers from 0; ranges are [first, first + count) or [from, to).
  *
  *   proposer                         acceptor                                learner
@@ -13,8 +13,8 @@ import { LIMITS } from '../base/limits.ts';
 import type { Ballot } from './ballot.ts';
 
 /**
- * The purpose of a Prepare. Only `lead` gives the log a leader. `decree` and `finish` leave it closed; so does `open`, the only purpose
- * at a fast ballot, until Any follows.
+ * The purpose of a Prepare. Only `lead` gives the log a leader. After `decree` and `finish` the log is `closed`. `open`
+ * is the only purpose at a fast ballot; the log is `closed` until the Any message follows.
  */
 export type Purpose = 'lead' | 'decree' | 'finish' | 'open';
 
@@ -35,9 +35,11 @@ export interface Prepare {
   readonly purpose: Purpose;
   /** Report from the acceptor's own watermark if that is above `from` (R10). */
   readonly fromWatermark: boolean;
-  /** Overrides the grace period of a leader; honoured once per 10 s and log. */
+  /**
+   * Asks for a promise even within the current leader's grace period. An acceptor allows this once per log every 10 s.
+   */
   readonly override: boolean;
-  /** Only asks whether this would be promised. Nothing changes at the acceptor. */
+  /** Makes this a pre-vote: the acceptor only reports whether it would promise, and changes no state. */
   readonly ask: boolean;
 }
 
@@ -48,15 +50,21 @@ export interface Accept {
   readonly ballot: Ballot;
   readonly first: number;
   readonly batch: Batch;
-  /** All slots below are chosen, as far as the sender knows. */
+  /** As far as the sender knows, all slots below this one are chosen. */
   readonly watermark: number;
   /** Only from a leader: the slots from here up to the watermark were chosen at this ballot. */
   readonly chosenFrom?: number | undefined;
-  /** The learners that wait for these votes, as a set of `learnerBit`s. It decides only how soon they hear of them. */
+  /**
+   * The learners that wait for these votes, as a bit mask of `learnerBit`s. It affects only how soon acceptors send
+   * them the votes.
+   */
   readonly awaitedBy?: number | undefined;
 }
 
-/** Two learners may share a bit, and then both hear at once what one of them waits for. */
+/**
+ * Returns a learner's bit in `awaitedBy`. Two learners may share a bit; both then get at once the votes that either
+ * waits for.
+ */
 export function learnerBit(learner: number): number {
   return 1 << (learner % 31);
 }
@@ -64,8 +72,9 @@ export function learnerBit(learner: number): number {
 export const ALL_LEARNERS = 2 ** 31 - 1;
 
 /**
- * A proposer has counted a phase-2 quorum for the slots [from, to) at this classic ballot. Such a ballot has one value in each slot, so one
- * vote at it is enough for a learner (R9). Like a vote, it holds only in the configuration in which it was said.
+ * A proposer's report that it has counted a phase-2 quorum for the slots [from, to) at this classic ballot. Such a
+ * ballot has one value per slot, so a single vote at it is enough for a learner (R9). Like a vote, the report is valid
+ * only in the configuration in which it was made.
  */
 export interface ChosenAt {
   readonly ballot: Ballot;
@@ -88,14 +97,14 @@ export interface Tell {
   readonly chosen?: ChosenAt | undefined;
 }
 
-/** A proposer that leads logs, but had nothing else to send, is alive. Renews the grace period of all its logs. */
+/** The heartbeat of a leader to the acceptors. It renews the grace period of all logs that the sender leads. */
 export interface Alive {
   readonly kind: 'alive';
 }
 
 /**
- * The log is open for fast voting at this fast ballot from this slot on: a phase-1 quorum has promised it, and has no vote, watermark or
- * floor above. Valid while this ballot is the promise of the log.
+ * Opens the log for fast voting at this fast ballot, from slot `from` on. A phase-1 quorum has promised the ballot, and
+ * has no vote, watermark or floor above that slot. It is valid as long as this ballot is the promise of the log.
  */
 export interface Any {
   readonly kind: 'any';
@@ -140,11 +149,18 @@ export interface WouldPromise {
 }
 
 /**
- * `ballot`: a higher ballot is promised or has a vote · `led`: a leader was heard from within its grace period · `floor`: the slots are
- * below the trim floor · `space`: the journal is full · `logs`: there is no room for another log · `round`: the round is above the limit
- * · `busy`: too many requests wait here · `conflict`: this acceptor has voted for another value at this ballot (R2), which is a collision
- * at a fast ballot · `ahead`: the slots are too far above the watermark · `not-open`: the slot is not open at this fast ballot · `ended`:
- * the log was ended, and nothing is promised or voted for in it any more.
+ * Why an acceptor rejects a request:
+ * - `ballot`: a higher ballot is promised or has a vote.
+ * - `led`: the log's leader has sent a message within its grace period.
+ * - `floor`: the slots are below the trim floor.
+ * - `space`: the journal is full.
+ * - `logs`: there is no room for another log.
+ * - `round`: the round is above the limit.
+ * - `busy`: too many requests are waiting at this acceptor.
+ * - `conflict`: this acceptor has voted for another value at this ballot (R2). At a fast ballot, that is a collision.
+ * - `ahead`: the slots are too far above the watermark.
+ * - `not-open`: the slot is not open at this fast ballot.
+ * - `ended`: the log was ended, and gets no more promises or votes.
  */
 export type RejectReason =
   'ballot' | 'led' | 'floor' | 'space' | 'logs' | 'round' | 'busy' | 'conflict' | 'ahead' | 'not-open' | 'ended';
@@ -177,11 +193,14 @@ export interface Accepted {
   readonly ballot: Ballot;
   readonly first: number;
   readonly count: number;
-  /** Only at a fast ballot: identifies the value with the vote (`identityOf`). */
+  /** The hash of the value that got the vote (`identityOf`). It is set only at a fast ballot. */
   readonly identity?: string | undefined;
-  /** Only at a fast ballot, and only to the proposer that opened it, if another proposer sent the value. */
+  /**
+   * The value itself. It is set only at a fast ballot, in the copy that the ballot's opener gets of a vote for another
+   * proposer's value.
+   */
   readonly voted?: Uint8Array | undefined;
-  /** Only at a fast ballot: the watermark that this acceptor was told. */
+  /** The acceptor's watermark. It is set only at a fast ballot. */
   readonly watermark?: number | undefined;
 }
 
@@ -202,9 +221,9 @@ export interface Votes {
   readonly first: number;
   readonly count: number;
   readonly batch: Batch | undefined;
-  /** The greatest watermark that this acceptor was told. */
+  /** The greatest watermark that this acceptor has received. */
   readonly watermark: number;
-  /** Only at a fast ballot: identifies the value with the vote, with or without the batch (R9). */
+  /** The hash of the value, whether or not `batch` is included. It is set only at a fast ballot (R9). */
   readonly identity?: string | undefined;
 }
 
@@ -226,7 +245,7 @@ export interface Fetched {
   readonly highest: number;
   readonly watermark: number;
   readonly floor: number;
-  /** What proposers have said of the requested slots. */
+  /** The ranges among the requested slots that proposers have reported as chosen. */
   readonly chosen?: readonly ChosenAt[] | undefined;
 }
 
@@ -238,30 +257,39 @@ export interface Fetch {
   readonly log: string;
   readonly from: number;
   readonly to: number;
-  /** With the batches, or only votes. */
+  /** Whether the votes should include their values. */
   readonly values: boolean;
 }
 
-/** Whether live votes from this acceptor include their values. One acceptor sends values, the others only votes. */
+/**
+ * A learner's choice of whether live votes from this acceptor include their values. A learner asks only one acceptor
+ * for values.
+ */
 export interface Wish {
   readonly kind: 'wish';
   readonly values: boolean;
 }
 
-/** Whether somebody at a learner waits for all votes of a log, which are then not gathered. */
+/**
+ * Whether a client of the learner waits for every vote of a log. If so, the acceptor sends each vote at once instead of
+ * batching them.
+ */
 export interface Awaited {
   readonly kind: 'awaited';
   readonly log: string;
   readonly isAll: boolean;
 }
 
-/** What a learner's disk holds durably: all slots below `held`; below `agreed`, another learner has the same digest. */
+/**
+ * A learner's report that it durably holds all slots below `held`, and that another learner has the same digest for the
+ * slots below `agreed`.
+ */
 export interface Held {
   readonly kind: 'held';
   readonly log: string;
   readonly held: number;
   readonly agreed: number;
-  /** The log is stopped at this learner, and no copy can mend it. */
+  /** Set if the log is stopped at this learner and copying it from another learner cannot repair it. */
   readonly isStopped?: true;
 }
 
@@ -277,8 +305,8 @@ export interface Ended {
 export type LearnerToAcceptor = Fetch | Wish | Held | Ended;
 
 /**
- * A question for the read index of a log (R13), and its reply: the greatest slot with a vote, or the floor less one if that is greater. An ended
- * log has no end that a learner could reach (`ENDED_TIP`).
+ * A request for the read index of a log (R13). The reply (`Tip`) has the greatest slot with a vote, or the floor minus
+ * one if that is greater. For an ended log it has `ENDED_TIP`, which no learner can reach.
  */
 export interface TipQuestion {
   readonly kind: 'tip?';
@@ -290,11 +318,13 @@ export interface Tip {
   readonly log: string;
   readonly id: number;
   readonly tip: number;
-  /** Only in the answer to a probe: the acceptor has not inherited all logs yet (R17). */
+  /**
+   * Set in the reply to a probe if the acceptor has not yet inherited all logs from the previous configuration (R17).
+   */
   readonly isIncomplete?: true;
 }
 
-/** The id of the question with which a learner probes an acceptor. Those of reads begin at 1. */
+/** The request id with which a learner probes an acceptor. The ids of real reads begin at 1. */
 export const PROBE_ID = 0;
 export const PROBE = { kind: 'tip?', log: 'synod.probe', id: PROBE_ID } as const;
 
@@ -304,7 +334,10 @@ export interface RecordedLearner {
   readonly disk: string;
 }
 
-/** Above every slot. The log was ended: a learner refuses the read once that is confirmed. */
+/**
+ * The read index of an ended log, which is above every slot. A learner refuses the read once the end of the log is
+ * confirmed.
+ */
 export const ENDED_TIP = LIMITS.slotsMax;
 
 /** The journal records of an acceptor, in the order of the events that caused them. */
@@ -329,7 +362,7 @@ export type AcceptorRecord =
   | { readonly kind: 'any'; readonly log: string; readonly ballot: Ballot; readonly from: number }
   | { readonly kind: 'floor'; readonly log: string; readonly floor: number }
   | ({ readonly kind: 'learner' } & RecordedLearner)
-  /** Only journals of a release have this record, which deletes that of a learner. */
+  /** Deletes the record of a learner's disk. Only journals from releases up to 0.3.0 contain it. */
   | { readonly kind: 'forget'; readonly learnerDisk: string }
   /** A log was ended: nothing of it is kept but its tombstone, so that its name is not used again. */
   | { readonly kind: 'ended'; readonly log: string }

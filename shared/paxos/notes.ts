@@ -78,13 +78,18 @@ export type Note =
     }
   | { readonly kind: 'no-op'; readonly log: string; readonly first: number; readonly count: number }
   | { readonly kind: 'reproposed'; readonly log: string; readonly first: number; readonly count: number }
-  /** A leader asked for slots below its watermark, but the replies did not determine their values: nothing is sent for them. */
+  /**
+   * A leader ran phase 1 again for slots below its watermark, but the replies did not determine their values, so it
+   * sends nothing for them.
+   */
   | { readonly kind: 'unfound'; readonly log: string; readonly from: number; readonly to: number }
-  /** The promise of an acceptor has at least `bytes`, which is above the limit: it cannot count. */
+  /** An acceptor's promise has at least `bytes`, which exceeds the limit, so it does not count towards a quorum. */
   | { readonly kind: 'large-promise'; readonly log: string; readonly bytes: number; readonly bytesMax: number }
-  /** A busy log has lost its session table of `bytes` for lack of memory. Noted once a minute at most. */
+  /**
+   * The session table of a busy log, of size `bytes`, was dropped for lack of memory. Emitted at most once a minute.
+   */
   | { readonly kind: 'table-dropped'; readonly log: string; readonly bytes: number }
-  /** The probe ended: a proposal that this proposer makes for itself. */
+  /** A probe has ended. A probe is a no-op that the proposer proposes to check that a quorum replies. */
   | { readonly kind: 'probe'; readonly outcome: 'chosen' | 'timeout'; readonly ms: number }
   | { readonly kind: 'fast'; readonly log: string; readonly outcome: FastOutcome; readonly ms: number }
   | { readonly kind: 'left'; readonly log: string; readonly why: FastLeft }

@@ -4,7 +4,7 @@ import type { Code, Outcome } from '../base/errors.ts';
 import type { Reason } from '../base/reasons.ts';
 import type { Ballot } from './ballot.ts';
 
-/** Logs that one `led-change` adds, and that it removes. */
+/** Maximum number of logs in each of the two lists of one `led-change` message. */
 export const LED_PAGE = 1_000;
 
 export interface LedLog {
@@ -29,13 +29,13 @@ export interface Heartbeat {
 /** The logs that the sender began or ceased to lead; with `full`, all logs that it leads. */
 export interface LedChange {
   readonly kind: 'led-change';
-  /** The first page of a full statement: earlier information about the sender's logs is outdated. */
+  /** Set on the first page of a complete list. The receiver discards what it knew about the sender's logs. */
   readonly full: boolean;
   readonly added: readonly LedLog[];
   readonly removed: readonly string[];
 }
 
-/** Requests a full statement: the digest of a heartbeat did not match. */
+/** Requests the complete list of logs that the receiver leads, because the digest in its heartbeat did not match. */
 export interface LedQuestion {
   readonly kind: 'led?';
 }
@@ -49,26 +49,26 @@ export interface TakeOver {
 /** A proposal forwarded to the leader, once. The receiver leads the log, campaigns for it, or refuses. */
 export interface Forward {
   readonly kind: 'forward';
-  /** Chosen by the sender, never used twice in one incarnation. */
+  /** The sender's id for this message, unique within one incarnation. */
   readonly id: number;
-  /** The sender's start. The next start reuses ids, and must not take a reply to this one for its own. */
+  /** The sender's incarnation. Ids repeat after a restart, so the reply echoes this to prevent a mix-up. */
   readonly incarnation: string;
   readonly log: string;
   readonly entries: Batch;
-  /** The same id was sent before: by the client, by a forwarding proposer, or by a leader (R12). */
+  /** Whether this proposal was sent before, by the client, a forwarding proposer or a leader (R12). */
   readonly retry: boolean;
   /**
-   * The sender itself received it from another proposer, and cannot be bypassed: the receiver must lead the log or
-   * refuse.
+   * Whether the sender itself got the proposal from another proposer. It is not forwarded a third time: the receiver
+   * must lead the log or refuse.
    */
   readonly relayed: boolean;
-  /** Its client asked for FAST. */
+  /** Whether the client asked for Fast Paxos. */
   readonly fast?: boolean | undefined;
   /** The remaining time until the caller's deadline. */
   readonly timeoutMs: number;
-  /** The caller wants to follow its progress. */
+  /** Whether the caller wants progress reports. */
   readonly progress: boolean;
-  /** See `Accept`. */
+  /** The learners that wait for the votes; see `Accept.awaitedBy`. */
   readonly awaitedBy?: number | undefined;
 }
 
@@ -107,24 +107,30 @@ export type Progress =
   /** The acceptor has promised the ballot at which the value is, or will be, proposed. */
   | { readonly kind: 'promised'; readonly acceptor: number; readonly ballot: Ballot }
   | { readonly kind: 'accepted'; readonly acceptor: number; readonly ballot: Ballot; readonly slot: number }
-  /** No more progress is reported: too many proposals are followed. */
+  /** No more progress will be reported for this proposal, because too many reports are being requested. */
   | { readonly kind: 'untold' };
 
-/** How a proposal ended: its entries are chosen in consecutive slots, or all are refused, unless there is a `rest`. */
+/**
+ * The outcome of a proposal. Unless `rest` is set, either all its entries are chosen in consecutive slots, or all are
+ * refused.
+ */
 export type Answer = Chosen | Refused;
 
 interface Uneven {
-  /** If the entries fared differently, the answer is that of the first, and these are those of each of the others. */
+  /**
+   * Set if the entries had different outcomes. The enclosing answer is then for the first entry, and `rest` has one
+   * answer for each other entry.
+   */
   readonly rest?: readonly Answer[] | undefined;
 }
 
-/** The answer to one entry of a proposal. */
+/** Returns the answer for the entry at index `at` of a proposal. */
 export function answerAt(answer: Answer, at: number): Answer {
   if (answer.rest !== undefined) return answer.rest[at - 1] ?? { ...answer, rest: undefined };
   return at === 0 || answer.kind === 'refused' ? answer : { ...answer, slot: answer.slot + at };
 }
 
-/** Visits the ranges of a proposal's `count` entries, each with an answer that has no `rest`. */
+/** Splits the answer for `count` entries into ranges with a uniform outcome, and calls `visit` for each range. */
 export function eachRange(
   answer: Answer,
   count: number,
@@ -137,7 +143,10 @@ export function eachRange(
 export interface Chosen extends Uneven {
   readonly kind: 'chosen';
   readonly slot: number;
-  /** The ballot at which the answering proposer saw it chosen; undefined if it learned of it later (a retry). */
+  /**
+   * The ballot at which the answering proposer saw the value chosen. Undefined if it found the value chosen earlier, as
+   * with a retry.
+   */
   readonly ballot: Ballot | undefined;
   /** For a decree: the chosen entry, which may be another client's. */
   readonly entry: Uint8Array | undefined;
@@ -165,7 +174,10 @@ export interface Refused extends Uneven {
   readonly outcome: Outcome;
   /** Default: the general reason of the code. */
   readonly reason?: Reason | undefined;
-  /** If the log has no room for a request id: all slots below this one are chosen. */
+  /**
+   * Set if the log has no room for another request id. All slots below this one are chosen, which lets the proposer
+   * work out when older ids expire.
+   */
   readonly chosenBelow?: number | undefined;
   /** The proposer to try instead, if known. */
   readonly leader: number | undefined;

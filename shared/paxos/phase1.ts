@@ -33,10 +33,10 @@ interface Report {
   readonly from: number;
   next: number;
   complete: boolean;
-  /** The memory of its votes. */
+  /** The estimated memory of this report's votes, in bytes. */
   bytes: number;
   readonly votes: { readonly first: number; readonly vote: Vote }[];
-  /** The values of these votes, by their first slots. */
+  /** The values of `votes`, keyed by their first slot. */
   readonly batches: Map<number, Batch>;
 }
 
@@ -53,15 +53,15 @@ export type PageResult =
   | { readonly kind: 'ignored' }
   /** The acceptor has more to report: ask it again from this slot. */
   | { readonly kind: 'more'; readonly from: number }
-  /** A vote above the requested ballot: it counts as a reject. */
+  /** The page has a vote above the requested ballot, which counts as a rejection. */
   | { readonly kind: 'higher'; readonly ballot: Ballot }
   /** The promise has grown beyond the limit. It is dropped, and its further pages are ignored. */
   | { readonly kind: 'too-large'; readonly bytes: number }
   | { readonly kind: 'counted' };
 
 /**
- * What a kept vote counts beside its values. More than it takes, because it is on the heap, the smaller part of the
- * memory.
+ * The memory charged for one stored vote, excluding its values. It is more than the real size, because votes are on the
+ * JavaScript heap, which is scarcer than buffer memory.
  */
 const VOTE_BYTES = 2_048;
 
@@ -73,9 +73,9 @@ export class Phase1 {
   #to: number;
   readonly #reports = new Map<number, Report>();
   #complete = 0;
-  /** The acceptors whose promises are too large, as a set of bits. */
+  /** Bit mask of the acceptors whose promises exceeded the size limit. */
   #tooLarge = 0;
-  /** The greatest values in the promises received so far. */
+  /** The maximum of each of these three fields over the promises received so far. */
   highest = -1;
   watermark = 0;
   floor = 0;
@@ -89,7 +89,10 @@ export class Phase1 {
     this.#to = to;
   }
 
-  /** Where the acceptor at this position must continue its report, undefined if nothing more is wanted. */
+  /**
+   * Returns the slot from which this acceptor must continue its report, or undefined if no more pages are needed from
+   * it.
+   */
   nextFrom(acceptor: number): number | undefined {
     if ((this.#tooLarge & (1 << acceptor)) !== 0) return undefined;
     const report = this.#reports.get(acceptor);
@@ -97,7 +100,7 @@ export class Phase1 {
     return report.complete ? undefined : report.next;
   }
 
-  /** True before the first page of this acceptor: only that one may begin at the acceptor's own watermark. */
+  /** Whether no page from this acceptor has arrived yet. Only its first page may begin at its own watermark. */
   isNew(acceptor: number): boolean {
     return !this.#reports.has(acceptor);
   }
@@ -107,9 +110,9 @@ export class Phase1 {
     if ((this.#tooLarge & (1 << acceptor)) !== 0) return { kind: 'ignored' };
     const known = this.#reports.get(acceptor);
     const start = known?.next ?? (this.#fromWatermark ? Math.max(this.#from, page.watermark) : this.#from);
-    // A repeated page, or one for another question at this ballot, is not the next one.
+    // Ignore a page that does not continue the report: a duplicate, or the reply to a different Prepare at this ballot.
     if (known?.complete === true || page.from !== Math.max(start, page.floor)) return { kind: 'ignored' };
-    // It adds nothing, and asking again at once could go on without an end.
+    // Ignore a page that makes no progress. Requesting the next page at once could loop forever.
     if (known !== undefined && page.until === known.next) return { kind: 'ignored' };
     const report: Report = known ?? {
       from: page.from,
@@ -135,7 +138,8 @@ export class Phase1 {
     this.highest = Math.max(this.highest, page.highest);
     this.floor = Math.max(this.floor, page.floor);
     this.watermark = Math.max(this.watermark, page.watermark, page.floor);
-    // A late reply to a shorter question at this ballot ends before ours does: the rest is requested.
+    // If the page ends before the requested range does, ask for the rest. This also covers a late reply to a shorter
+    // Prepare at the same ballot.
     if (page.until !== undefined && page.until < this.#to) {
       report.next = page.until;
       return { kind: 'more', from: page.until };
@@ -146,8 +150,8 @@ export class Phase1 {
   }
 
   /**
-   * Acceptors mostly have the same votes, which need memory only once. Others are copied: a view would keep its whole
-   * frame.
+   * Returns a batch that is cheap to store. Acceptors mostly report the same values, so an equal batch from another
+   * report is shared. Otherwise the batch is copied, because a view would keep its whole network frame in memory.
    */
   #shareOrCopy(first: number, batch: Batch): Batch {
     for (const { batches } of this.#reports.values()) {
@@ -157,7 +161,10 @@ export class Phase1 {
     return Batch.from(copyOf(batch.bytes), batch.count);
   }
 
-  /** Ends the question where this acceptor's report has got to, once that has so many bytes. Returns the end. */
+  /**
+   * Once this acceptor's report has `bytesMax` of values, shortens the requested range to what it has reported so far.
+   * Returns the end of the range.
+   */
   shorten(acceptor: number, bytesMax: number): number {
     const { votes = [], next = this.#to } = this.#reports.get(acceptor) ?? {};
     const bytes = votes.reduce((sum, { vote }) => sum + vote.batch.bytes.length, 0);
@@ -170,7 +177,7 @@ export class Phase1 {
     return this.#to;
   }
 
-  /** The positions of the acceptors with complete promises. */
+  /** Bit mask of the acceptors whose promises are complete. */
   get promised(): number {
     return this.#complete;
   }
@@ -214,8 +221,8 @@ export class Phase1 {
     if (!isFast(ballot)) return values[0]?.batch;
     const possible = values.filter(({ voters }) => this.#quorum.couldBeFast(voters, quorum));
     assert(possible.length < 2, 'R8', () => `two values may be chosen at ballot ${formatBallot(ballot)}`);
-    // If none can be chosen, any value will do. Proposers that find the same votes choose the same one, regardless of
-    // the order.
+    // If no value can have been chosen, any is safe. Sort them, so that proposers with the same votes pick the same
+    // value whatever the order of arrival.
     return (possible[0] ?? [...values].sort(byVotes)[0])?.batch;
   }
 }
@@ -245,8 +252,8 @@ function merge(found: RangeMap<Best>, acceptor: number, first: number, vote: Vot
 
 function withVote(old: Best, { batch, voters }: Voted, from: number, to: number): Best {
   const same = old.values.find((voted) => voted.batch.equals(batch));
-  // A classic ballot has one value per slot. Here its owner sent two: no choice is safe. Acceptors may have
-  // inherited different values, but only where none was chosen, so that any will do (R17).
+  // A classic ballot has one value per slot. If its owner sent two, no choice is safe, so the log stops. Inherited
+  // values may differ, but only in slots where nothing was chosen, so any of them is safe (R17).
   checkLog(
     same !== undefined || isFast(old.ballot) || isInherited(old.ballot),
     'R8',

@@ -1,4 +1,4 @@
-/** What a learner counts of the messages of acceptors. */
+/** How a learner counts the votes of acceptors. */
 import { assert } from '../base/assert.ts';
 import type { Batch } from '../base/batch.ts';
 import { formatBallot, isFast, type Ballot } from './ballot.ts';
@@ -11,11 +11,14 @@ export interface Tally {
   readonly identity: string | undefined;
   readonly voters: number;
   readonly batch: Batch | undefined;
-  /** Its proposer has counted a quorum, of which this learner may hear only one. */
+  /**
+   * Set if the ballot's proposer has reported a quorum for these slots. The value is then chosen even if this learner
+   * has only one of the votes.
+   */
   readonly isVouchedFor?: boolean | undefined;
 }
 
-/** All acceptors, as a set of voters. */
+/** Returns the bit mask of all acceptors. */
 export function everybody({ size }: QuorumSystem): number {
   return (1 << size) - 1;
 }
@@ -30,7 +33,9 @@ export function differ(a: Tally, b: Tally): boolean {
   return a.identity !== undefined && b.identity !== undefined && a.identity !== b.identity;
 }
 
-/** R9: a quorum for this kind of ballot has voted for it. */
+/**
+ * R9: whether the tally has the quorum that its kind of ballot needs, as counted here or as reported by its proposer.
+ */
 export function isChosen({ ballot, voters, isVouchedFor }: Tally, quorum: QuorumSystem): boolean {
   if (isVouchedFor === true) return true;
   return isFast(ballot) ? quorum.isFast(voters) : quorum.isPhase2(voters);
@@ -55,7 +60,7 @@ export function assertOneChosen(
     );
 }
 
-/** For people: how a slot with these tallies stands that is not learned yet. */
+/** Describes, for operators, why a slot with these tallies has not been learned yet. */
 export function describeTallies(tallies: readonly Tally[], quorum: QuorumSystem): string {
   const [best] = [...tallies].sort((a, b) => bitCount(b.voters) - bitCount(a.voters));
   if (best === undefined) return 'has no vote that was heard here';
@@ -63,7 +68,9 @@ export function describeTallies(tallies: readonly Tally[], quorum: QuorumSystem)
   return `has votes of ${bitCount(best.voters)} at ballot ${formatBallot(best.ballot)}; quorum is ${quorum.name}`;
 }
 
-/** One of `size` acceptors that voted for it: `preferred` if possible, otherwise the next one in order. */
+/**
+ * Returns the position of one of the tally's voters: `preferred` if it voted, otherwise the next one in cyclic order.
+ */
 export function voterOf(tally: Tally, preferred: number, size: number): number {
   for (let i = 0; i < size; i++) {
     const acceptor = (preferred + i) % size;

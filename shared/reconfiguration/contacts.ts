@@ -1,6 +1,6 @@
 /**
- * Acceptors tell one another every second where they stand. That is how all hear of a new configuration (R17) or list of members (R18),
- * and how an empty disk in the place of a member is noticed.
+ * Acceptors exchange their status (`Standing`) every second. That is how all of them learn of a new configuration (R17)
+ * or member list (R18), and how an empty disk in the place of a member is noticed.
  */
 import { holdBothQuorums, quorumOf } from '../membership/configuration.ts';
 import type { Configuration, ConfigurationMember } from '../membership/configuration.ts';
@@ -12,24 +12,27 @@ import type { Standing } from '../wire/codec/succession.ts';
 import { gather, setOf } from './peer.ts';
 import type { Peer } from './peer.ts';
 
-/** An acceptor where it is expected, on whatever disk. */
+/** The id and address at which an acceptor is expected, whichever disk it runs on. */
 export type Endpoint = Pick<ConfigurationMember, 'acceptor' | 'address' | 'isPinned'> & { readonly disk?: string };
 
-/** This acceptor, as its parts see it. */
+/** The interface through which the reconfiguration code accesses its own acceptor. */
 export interface Own {
   readonly acceptor: number;
   readonly disk: string;
-  /** The configurations that it knows, the newest last. */
+  /** The configurations that this acceptor knows, oldest first. */
   readonly history: readonly Configuration[];
-  /** A successor that has its vote. */
+  /** The next configuration that this acceptor has voted for, if any. */
   readonly proposed: Configuration | undefined;
-  /** The newest list of members that it knows to be chosen, and the list that it goes by. They differ only before the first is chosen. */
+  /**
+   * The newest member list that this acceptor knows to be chosen, and the list that it uses. They differ only until the
+   * first list is chosen.
+   */
   readonly members: { readonly chosen: ClusterMembers; readonly list: ClusterMembers };
-  /** The acceptors in its settings. */
+  /** The acceptors in this acceptor's settings. */
   readonly listed: readonly Endpoint[];
-  /** Throws UNAVAILABLE while it starts or stops. */
+  /** Throws UNAVAILABLE while this acceptor is starting or stopping. */
   requireRunning(): void;
-  /** Where it reaches an acceptor. */
+  /** Returns the address at which this acceptor reaches another one. */
   addressOf(endpoint: Endpoint): string;
   peerOf(endpoint: Endpoint): Peer;
   /** Takes note of configurations that are chosen. */
@@ -42,24 +45,28 @@ export interface Own {
 
 export interface Contact {
   readonly standing: Standing;
-  /** Since when this disk has answered there, and when it did last. */
+  /** When this disk first answered at the endpoint, and when it last did. */
   readonly since: number;
   readonly at: number;
 }
 
 /**
- * Acceptors that are no members any more are asked less often. They may not know that yet, or have forgotten it with their disks; and to
- * an acceptor that was away for long, they can name the present members. Milliseconds.
+ * Milliseconds between exchanges with former members. They are still contacted because they may not know that they were
+ * removed, or may have lost that with their disks. They can also name the current members to an acceptor that was down
+ * for long.
  */
 const FORMER_MS = 5_000;
 
 export class Contacts {
   readonly #own: Own;
   readonly #clock: Clock;
-  /** By id and address. */
+  /** The last contact with each endpoint, keyed by id and address. */
   readonly #contacts = new Map<string, Contact>();
   #formerAt = -Infinity;
-  /** Since when the members of the newest configuration are asked, and why they are too few. */
+  /**
+   * The id of the newest configuration, when this acceptor began to contact its members, and a message if too few of
+   * them reply.
+   */
   #asking: { readonly id: string; readonly since: number; trouble?: string | undefined } | undefined;
 
   constructor(own: Own, clock: Clock) {
@@ -67,17 +74,20 @@ export class Contacts {
     this.#clock = clock;
   }
 
-  /** Who answered last at a place. */
+  /** Returns the last reply from an endpoint, if there was one. */
   lastContact(endpoint: Endpoint): Contact | undefined {
     return this.#contacts.get(this.#key(endpoint));
   }
 
-  /** For people: that too few members of the newest configuration have answered for a while, if that is a later one than the first. */
+  /**
+   * A message for operators if too few members of the newest configuration have replied for a while. Always undefined
+   * in the first configuration.
+   */
   get withoutQuorum(): string | undefined {
     return this.#asking?.id === this.#own.history.at(-1)?.id ? this.#asking?.trouble : undefined;
   }
 
-  /** Call it every second. */
+  /** Exchanges the status with the other acceptors. Call it every second. */
   tick(): void {
     const now = this.#clock.now();
     const { history, listed } = this.#own;
@@ -101,7 +111,7 @@ export class Contacts {
       : withoutQuorum(this.#own.history, newest, unreachable);
   }
 
-  /** Where those of these acceptors stand that have answered lately, on the disks that they should have. */
+  /** Returns the status of each of these members that has replied recently from the expected disk. */
   standings(members: readonly ConfigurationMember[]): Standing[] {
     return members.flatMap((member) => (this.#hasAnswered(member) ? (this.lastContact(member)?.standing ?? []) : []));
   }
@@ -111,12 +121,18 @@ export class Contacts {
     return contact?.standing.disk === member.disk && this.#clock.now() - contact.at <= FORMER_MS;
   }
 
-  /** Tells and asks the members, and those before them while the change is not done. Resolves with the answers that came. */
+  /**
+   * Exchanges the status with the current members, and with the previous ones while a change is unfinished. Resolves
+   * with the replies that arrived.
+   */
   askAll(): Promise<readonly Standing[]> {
     return this.ask([...this.#needed(), ...(this.#own.history.at(-1)?.members ?? [])]);
   }
 
-  /** The members before, until the change is done. Then their addresses may be given away, and calls carry the secret. */
+  /**
+   * Returns the members of the previous configuration until the change is finished. They are not called after that,
+   * because their addresses may be reassigned, and calls carry the cluster's secret.
+   */
   #needed(): readonly ConfigurationMember[] {
     const [newest, previous] = [-1, -2].map((at) => this.#own.history.at(at));
     if (newest === undefined || previous === undefined) return [];
@@ -127,19 +143,22 @@ export class Contacts {
     return quorumOf(newest).isPhase2(setOf(complete)) ? [] : previous.members;
   }
 
-  /** Whether members of the newest configuration that hold both of its quorums answer now. */
+  /** Whether the members of `newest` that reply now contain both a phase-1 and a phase-2 quorum. */
   async reachesQuorum(newest: Configuration): Promise<boolean> {
     const disks = (await this.ask(newest.members)).map(({ disk }) => disk);
     return holdBothQuorums(newest, ({ disk }) => disks.includes(disk));
   }
 
-  /** The same for these places. */
+  /** Exchanges the status with these endpoints. Resolves with the replies that arrived. */
   async ask(endpoints: readonly Endpoint[]): Promise<readonly Standing[]> {
     const each = new Map(endpoints.map((endpoint) => [this.#key(endpoint), endpoint]));
     return (await gather([...each.values()].map((endpoint) => [endpoint.acceptor, this.exchange(endpoint)]))).answers;
   }
 
-  /** Rejects if nobody answers there. `reserve`: the acceptor is to make the journal for the next configuration. */
+  /**
+   * Exchanges the status with one endpoint, and rejects if it does not reply. `reserve` asks that acceptor to create
+   * the journal for the next configuration.
+   */
   async exchange(endpoint: Endpoint, reserve = false): Promise<Standing> {
     const own = this.#own;
     const number = own.history.at(-1)?.number ?? 0;

@@ -1,5 +1,5 @@
 /**
- * The creation of a cluster, without sockets (R5). The first disks are stored in a record before any acceptor hears of them, so a repeated
+ * The creation of a cluster, without sockets (R5). The first disks are stored in a record before any acceptor receives them, so a repeated
  * or resumed init can never bind the cluster's id to other disks.
  *
  *   ask each acceptor for its disk ─▶ store the disks ─▶ hand them to each as its roster ─▶ store that it is finished
@@ -8,25 +8,25 @@ import { SynodError } from '../base/errors.ts';
 import type { Disks } from '../membership/introduction.ts';
 import { gather } from './peer.ts';
 
-/** It is kept outside the members' disks, and outlives them. */
+/** The progress of init. It is stored outside the members' disks, so that it survives their loss. */
 export interface InitRecord {
   readonly cluster: string;
-  /** The operator gave the id, for data that exists. Such a record never creates a cluster. */
+  /** Set if the operator supplied the id of an existing cluster. Such a record never creates a cluster. */
   readonly isAdopted?: true;
   /** The first disks, by the ids of their acceptors. */
   readonly disks?: Readonly<Record<string, string>>;
   readonly isFinished?: true;
 }
 
-/** What an acceptor tells init. */
+/** An acceptor's reply to init. */
 export interface Initialised {
   readonly acceptor: number;
   readonly disk: string;
-  /** The ids in its `--acceptors`. */
+  /** The ids in the acceptor's `--acceptors` setting. */
   readonly acceptors: readonly number[];
-  /** Its disk holds a roster, pending or complete. */
+  /** Whether the acceptor's disk has a roster, pending or complete. */
   readonly hasRoster: boolean;
-  /** It knows a configuration, so the cluster exists. */
+  /** Whether the acceptor knows a configuration, which means that the cluster exists. */
   readonly isFormed: boolean;
 }
 
@@ -41,11 +41,14 @@ export interface InitPorts {
 
 export interface InitStep {
   readonly record: InitRecord;
-  /** For people: what is missing. Undefined if the next step can follow at once. */
+  /** A message for the operator about what init is waiting for. Undefined if the next step can follow at once. */
   readonly waitsFor?: string;
 }
 
-/** Does what can be done now. Call it again until the record is finished. Rejects with FAILED_PRECONDITION if no wait can help. */
+/**
+ * Runs the next step of init. Call it repeatedly until the record is finished. Rejects with FAILED_PRECONDITION if
+ * waiting cannot help.
+ */
 export async function stepInit(record: InitRecord, { acceptors, call, save }: InitPorts): Promise<InitStep> {
   if (record.isFinished === true) return { record };
   const stored = async (next: InitRecord): Promise<InitStep> => {
@@ -64,7 +67,7 @@ export async function stepInit(record: InitRecord, { acceptors, call, save }: In
     const handed = await gather(acceptors.map((id) => [id, call(id, roster)]));
     return { record, waitsFor: [...handed.failures].sort().join('; ') || STORING };
   }
-  // The others take it over from an acceptor that has it.
+  // Some acceptor already has a roster. Wait for the others to adopt it, instead of creating a new one.
   if (holders > 0) return { record, waitsFor: STORING };
   return stored({ ...record, disks: Object.fromEntries(answers.map(({ acceptor, disk }) => [acceptor, disk])) });
 }

@@ -6,21 +6,24 @@ import type { Introduction, IntroductionAnswer } from '../membership/introductio
 import type { Decree, Register, Successor } from '../membership/successor.ts';
 import type { Exchange, Exchanged, HandedOver, Listed, Listing, Wanted } from '../wire/codec/succession.ts';
 
-/** A configuration as a header names it. */
+/** The fields by which a message header identifies a configuration. */
 export type Named = Pick<Configuration, 'id' | 'number'>;
 
 /** Another acceptor, or this one. Every call ends within the time that `CALL_MS` gives it. */
 export interface Peer {
   introduce(configuration: Named, introduction: Introduction): Promise<IntroductionAnswer>;
   exchange(request: Exchange): Promise<Exchanged>;
-  /** Phase 1 of a decree; with a successor, phase 2. */
+  /** Sends a Prepare for the decree, or an Accept if `successor` is given. */
   ballot(decree: Decree, ballot: Ballot, successor?: Successor): Promise<Register & { disk: string }>;
   list(request: Listing): Promise<Listed>;
-  /** `number`: of the configuration in which the caller inherits. */
+  /**
+   * Requests the votes of these logs for a state transfer. `number` is that of the new configuration, which the caller
+   * is joining.
+   */
   handOver(number: number, logs: readonly Wanted[]): Promise<HandedOver>;
 }
 
-/** How long calls may take. To reserve a journal is to write a whole segment. Milliseconds. */
+/** The timeout of each call, in milliseconds. `reserve` is long, because reserving a journal writes a whole segment. */
 export const CALL_MS = {
   status: 3_000,
   introduce: 1_000,
@@ -32,11 +35,13 @@ export const CALL_MS = {
 
 export interface Gathered<T> {
   readonly answers: readonly T[];
-  /** For people: who did not answer, and why. */
+  /** One message for each acceptor whose call failed, with the reason. */
   readonly failures: readonly string[];
 }
 
-/** Resolves when the answers are enough, or when all calls have ended. `calls`: each with the id of the acceptor that is asked. */
+/**
+ * Collects the replies to parallel calls. Resolves as soon as they satisfy `isEnough`, or when all calls have ended.
+ */
 export function gather<T>(
   calls: readonly (readonly [acceptor: number, answer: Promise<T>])[],
   isEnough: (answers: readonly T[]) => boolean = () => false,
@@ -59,7 +64,7 @@ export function gather<T>(
   });
 }
 
-/** A set of positions, as bits. */
+/** Converts acceptor positions to a bit mask. */
 export function setOf(positions: Iterable<number>): number {
   return [...positions].reduce((set, position) => set | (1 << position), 0);
 }

@@ -1,4 +1,4 @@
-/** Turns what an operator wants into the configuration that would follow (R17). Nothing changes. */
+/** Computes the configuration that an operator's requested change would lead to (R17), without applying it. */
 import { hasReason, messageOf, SynodError } from '../base/errors.ts';
 import { idsOf, isSameChange, successorOf } from '../membership/configuration.ts';
 import type { Configuration, ConfigurationMember } from '../membership/configuration.ts';
@@ -8,20 +8,23 @@ import type { Contacts, Endpoint } from './contacts.ts';
 
 export interface Newcomer {
   readonly acceptor: number;
-  /** Undefined: where the configuration or the settings have it. */
+  /** If undefined, the address is taken from the configuration or the settings. */
   readonly address?: string | undefined;
 }
 
 export interface RequestedChange {
-  /** Members that move to the disk that now answers at their address. */
+  /** Members whose disk is replaced by the one that now answers at their address. */
   readonly replace?: readonly Newcomer[];
   readonly add?: readonly Newcomer[];
   readonly remove?: readonly number[];
-  /** Undefined: the quorum system stays. */
+  /** The new quorum system. If undefined, the current one stays. */
   readonly quorum?: string | undefined;
 }
 
-/** Rejects with what stands in the way. `listed`: the acceptors in the settings. */
+/**
+ * Resolves with the successor configuration, or rejects with the reason why the change is impossible. `listed` has the
+ * acceptors from the settings.
+ */
 export async function plan(
   present: Configuration,
   requested: RequestedChange,
@@ -75,7 +78,10 @@ function checkIds(present: Configuration, replace: number[], add: number[], remo
     );
 }
 
-/** An address overrides the settings of all roles only if those may still have another one for this id, from `before`. */
+/**
+ * Determines a newcomer's address. A given address is pinned, which overrides the settings of all roles, only if
+ * `before` shows that those may still have a different address for this id.
+ */
 function resolveEndpoint(
   { acceptor, address }: Newcomer,
   known: readonly Endpoint[],

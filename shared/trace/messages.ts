@@ -1,4 +1,4 @@
-/** What a trace says about each message, whoever sends or receives it. */
+/** Converts protocol messages to trace events, for both their senders and their receivers. */
 import type { Batch } from '../base/batch.ts';
 import { isOpening } from '../machine/entry.ts';
 import { isFast } from '../paxos/ballot.ts';
@@ -53,7 +53,7 @@ function messageDraft(message: Message, tracer: Tracer): MessageDraft | undefine
     case 'votes': {
       const { log, ballot, first, count, batch } = message;
       const batches = () => (batch === undefined ? [] : [{ first, values: batch.values() }]);
-      // At a classic ballot, the Accept has shown the value.
+      // Include the value only at a fast ballot. At a classic ballot, the event of the Accept already shows it.
       const value = isFast(ballot) ? firstValue(tracer, batch) : undefined;
       return { message: 'votes', log, ballot, first, count, value, batches };
     }
@@ -86,7 +86,7 @@ function messageDraft(message: Message, tracer: Tracer): MessageDraft | undefine
   }
 }
 
-/** Messages of an idle cluster. */
+/** Converts the messages that even an idle cluster sends, which are traced only on request. */
 function idleDraft(message: Message): MessageDraft | undefined {
   switch (message.kind) {
     case 'tell':

@@ -42,13 +42,15 @@ const WHOLE_LOG: ReadonlySet<string> = new Set<AnyTraceEvent['kind']>([
 const WHOLE_LOG_MESSAGES: ReadonlySet<string> = new Set<NonNullable<AnyTraceEvent['message']>>([
   ...(['ask', 'prepare', 'would-promise', 'promise', 'take-over', 'resign', 'any', 'opened'] as const),
 ]);
-/** Number of slots that are kept for the proposal. If it is put in more, something is wrong that other pages show. */
+/**
+ * Maximum number of slots that are tracked for one proposal. More would indicate a problem that other diagnostics show.
+ */
 const SLOTS_MAX = 64;
 
 export class ProposalMatch {
   readonly #id: ProposalId;
   #log: string | undefined;
-  /** An id is unique only within one log. */
+  /** The slots that hold the proposal. Each includes its log, because an id is unique only within one log. */
   readonly #slots: { readonly log: string; readonly slot: number }[] = [];
 
   constructor(id: ProposalId, log: string | undefined) {
@@ -93,7 +95,7 @@ export function decodeProposalId(entry: Uint8Array): ProposalId | undefined {
       return { client: decoded.client, session: decoded.session, sequence: decoded.sequence };
     if (decoded.kind === 'decree') return { client: decoded.client, session: 0, sequence: 0 };
   } catch {
-    // The learner that applies it reports the error.
+    // Ignore an undecodable entry. The learner that applies it reports the error.
   }
   return undefined;
 }
@@ -105,12 +107,12 @@ export function decodePayloadPrefix(entry: Uint8Array, bytesMax: number): Uint8A
     // Copied, because a view would keep the whole received frame in memory.
     if ('payload' in decoded) return copyOf(decoded.payload.subarray(0, endOfText(decoded.payload, bytesMax)));
   } catch {
-    // As above.
+    // Ignore an undecodable entry. The learner that applies it reports the error.
   }
   return undefined;
 }
 
-/** At most `end`, and never inside a UTF-8 character, which would no longer be text. */
+/** Returns `end`, moved back if needed so that it does not split a UTF-8 character. */
 function endOfText(bytes: Uint8Array, end: number): number {
   let at = end;
   while (at > end - 4 && at > 0 && ((bytes[at] ?? 0) & 0xc0) === 0x80) at--;

@@ -1,6 +1,7 @@
 /**
- * The recent past of a role: a few steps for each batch, kept whether or not anybody looks. So keeping one is cheap, and it becomes an
- * event only when it is read. An idle cluster adds none. No decision depends on them.
+ * A role's recent history: a few steps for each batch, recorded even when nobody follows the trace. Recording must
+ * therefore be cheap, so a step is converted to a trace event only when it is read. An idle cluster adds no steps, and
+ * no decision depends on them.
  */
 import { RESERVED_LOG_PREFIX } from '../base/limits.ts';
 import { isStoreLog } from '../machine/stores.ts';
@@ -8,54 +9,57 @@ import type { Note } from '../paxos/notes.ts';
 import type { AnyTraceEvent } from '../wire/codec/trace.ts';
 
 export const RECENT_LIMITS = {
-  /** The newest steps. */
+  /** The capacity of the ring buffer of the newest steps. */
   steps: 8_192,
-  /** Two kinds outlast those, up to so many of each: the steps of slow slots, and those that are about a leader or a refused ballot. */
+  /**
+   * Two kinds of steps are kept after they leave the ring, up to this many of each: those of slow slots, and those
+   * about a leader or a rejected ballot.
+   */
   lasting: 1_024,
-  /** Milliseconds. */
+  /** A step that takes at least this many milliseconds counts as slow. */
   slowMs: 50,
 } as const;
 
-/** How far back the other steps of slow slots are looked for. */
+/** The number of preceding steps that are searched for other steps of the same slots as a slow step. */
 const NEIGHBOURS = 32;
-/** Answers for neighbouring slots within so many milliseconds are one step. */
+/** Answers for adjacent slots within this many milliseconds are merged into one step. */
 const TOGETHER_MS = 1;
 
-/** A step of which no machine takes a note. */
+/** A step that the role records directly, because the Paxos core emits no note for it. */
 export interface RoleStep extends Partial<Omit<AnyTraceEvent, 'kind' | 'count'>> {
   readonly kind: 'answered' | 'applied' | 'proposed';
   readonly log: string;
   count: number;
-  /** Of a store: its revision after these slots, and by how much they have raised it. */
+  /** For a store: its revision after these slots, and the number of revisions that they added. */
   readonly revision?: number;
   readonly revisions?: number | undefined;
   readonly isRoleStep: true;
 }
 
 export interface RecentStep {
-  /** Counted from 1. */
+  /** The step's sequence number, counted from 1. */
   readonly number: number;
   readonly what: Note | RoleStep;
-  /** When it ended, on the role's monotonic clock, and how long it took. */
+  /** When the step ended, on the role's monotonic clock, and how long it took. */
   readonly atMs: number;
   readonly ms: number;
 }
 
-/** Users' logs and those of stores; not Synod's other logs, such as its probes. */
+/** Whether the log is a client's log or a store's, as opposed to another internal log such as a probe's. */
 export function isUsersLog(log: string): boolean {
   return !log.startsWith(RESERVED_LOG_PREFIX) || isStoreLog(log);
 }
 
 export class Recent {
-  /** What waits for its answer now: for each log, how many proposals, and the oldest of them. */
+  /** Returns, for each log, the number of unanswered proposals and when the oldest arrived. The proposer sets this. */
   waiting: () => Iterable<{ readonly log: string; readonly count: number; readonly since: number }> = () => [];
   readonly #now: () => number;
-  /** A ring: each step is at its number, modulo the capacity. */
+  /** A ring buffer, indexed by the step number modulo the capacity. */
   readonly #ring: RecentStep[] = [];
   readonly #slow = new Set<RecentStep>();
   readonly #rare = new Set<RecentStep>();
   #last = 0;
-  /** Steps up to this one have been read, and must not change. */
+  /** Steps up to this number have been read, so `answer` must not merge anything into them. */
   #read = 0;
 
   /** `now`: monotonic milliseconds of the role. */
@@ -63,7 +67,10 @@ export class Recent {
     this.#now = now;
   }
 
-  /** `since`: when it began, for a note that does not say how long it took. */
+  /**
+   * Records a note as a step, if its kind is kept. `since` is the start time, for notes that have no duration of their
+   * own.
+   */
   note(note: Note, since?: number): void {
     switch (note.kind) {
       case 'quorum':
@@ -77,7 +84,7 @@ export class Recent {
       case 'recovering':
         return this.#add(note, 0, false);
       case 'applied':
-        // A store says itself what it has applied, with the revisions.
+        // Skip stores, which record their own `applied` steps with the revisions.
         if (!isStoreLog(note.log)) this.#add(note, 0, false);
         return;
       case 'campaign':
@@ -90,12 +97,15 @@ export class Recent {
     }
   }
 
-  /** `since`: when it began. Default: it took no time. */
+  /** Records a step that began at time `since`. Without `since`, its duration is 0. */
   addStep(step: RoleStep, since?: number): void {
     this.#add(step, since === undefined ? 0 : this.#now() - since, false);
   }
 
-  /** The same for a proposer's answer. The proposals of a batch are answered one by one, the oldest first, and make one step. */
+  /**
+   * Records a proposer's answer. The proposals of a batch are answered one by one, oldest first, and are merged into
+   * one step.
+   */
   answer(step: RoleStep, since: number): void {
     const last = this.#last > this.#read ? this.#at(this.#last) : undefined;
     if (last?.what.kind === 'answered' && follows(step, last.what) && this.#now() - last.atMs < TOGETHER_MS)
@@ -121,7 +131,10 @@ export class Recent {
     return this.#ring[(number - 1) % RECENT_LIMITS.steps] as RecentStep;
   }
 
-  /** The steps above a number, in order. Kept are all from `first` on, and below it those of `lasting`. */
+  /**
+   * Returns the steps numbered above `after`, in order. All steps from number `first` on are still stored; of the
+   * earlier ones, only those in `lasting` are.
+   */
   read(after: number): { steps: RecentStep[]; first: number; lasting: number[] } {
     const first = this.#last - this.#ring.length + 1;
     const lasting = [...this.#slow, ...this.#rare].filter(({ number }) => number < first);

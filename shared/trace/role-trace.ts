@@ -11,7 +11,7 @@ export interface MachineTrace<Event, Effect> {
   effect(effect: Effect): void;
 }
 
-/** The machine, traced while someone follows. */
+/** Wraps a machine so that its events and effects are traced while the trace has a follower. */
 export function traced<Event, Effect>(
   machine: Machine<Event, Effect>,
   trace: MachineTrace<Event, Effect>,
@@ -28,7 +28,7 @@ export function traced<Event, Effect>(
   };
 }
 
-/** All acceptors, proposers, learners. */
+/** The id 0 stands for all members of a role, as the peer of a broadcast. */
 export const ACCEPTORS: TraceMember = { role: 'acceptor', id: 0 };
 export const PROPOSERS: TraceMember = { role: 'proposer', id: 0 };
 export const LEARNERS: TraceMember = { role: 'learner', id: 0 };

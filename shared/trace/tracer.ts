@@ -17,12 +17,12 @@ import { Recent } from './recent.ts';
 /** What a role knows about an event. The tracer adds the rest. */
 export type TraceDraft = Pick<AnyTraceEvent, 'kind'> & Partial<AnyTraceEvent> & { readonly batches?: TracedBatches };
 
-/** An event that can still count one more of the same: a proposal, or an answer in the next slot. */
+/** An event whose `count` may still grow, by merging in another proposal or the answer for the next slot. */
 interface Countable extends AnyTraceEvent {
   count: number;
 }
 
-/** Events of an idle cluster. */
+/** The messages that even an idle cluster sends. */
 const IDLE: ReadonlySet<string> = new Set(['tell', 'alive', 'heartbeat']);
 const NO_VOTES: AnyTraceEvent['votes'] = [];
 
@@ -30,7 +30,9 @@ const NO_VOTES: AnyTraceEvent['votes'] = [];
 export interface TraceBudget {
   readonly burst: number;
   readonly aSecond: number;
-  /** While so many events wait for all followers together, no queue grows beyond `burst`. Default: no limit. */
+  /**
+   * Once this many events are queued for all followers together, no queue may grow beyond `burst`. Default: no limit.
+   */
   readonly waitingMax?: number;
 }
 
@@ -43,7 +45,7 @@ interface Wants {
 const UNBOUNDED: TraceBudget = { burst: Infinity, aSecond: Infinity };
 
 export class Tracer {
-  /** What is kept without followers, too. */
+  /** The recent history, which is recorded even without followers. */
   readonly recent: Recent;
   readonly #now: () => number;
   readonly #budget: TraceBudget;
@@ -68,7 +70,10 @@ export class Tracer {
     return this.#refill();
   }
 
-  /** No follower had budget left: adds what accrued since. If there is still none, an event was lost. */
+  /**
+   * Refills the budgets after all followers have run out, and returns whether any has budget now. If none has, the
+   * event counts as dropped for each.
+   */
   #refill(): boolean {
     const now = this.#now();
     let some = false;
@@ -77,7 +82,10 @@ export class Tracer {
     return some;
   }
 
-  /** What any follower wants: events of an idle cluster, the beginnings of values, the ids inside entries. */
+  /**
+   * Which details at least one follower wants: the messages of an idle cluster, the first bytes of values, and the ids
+   * inside entries.
+   */
   get wants(): Wants {
     return this.#wants;
   }
@@ -107,7 +115,10 @@ export class Tracer {
     this.#updateWants();
   }
 
-  /** The event that was recorded last, if that was in this turn: no follower has it yet. */
+  /**
+   * The last event, if it was recorded in this turn. No follower has received it yet, so the caller may still increase
+   * its `count`.
+   */
   get newest(): Countable | undefined {
     return this.#newest;
   }
@@ -174,7 +185,7 @@ export class TraceQueue {
   #left: number;
   #filledAt: number;
   #dropped = 0;
-  /** An event that this follower sees waits for the next sync. */
+  /** Whether this follower has been shown a promise or vote that the next sync makes durable. */
   #awaitsSync = false;
 
   constructor(filter: TraceFilter, onEvent: () => void, budget: TraceBudget = UNBOUNDED, now = 0) {
@@ -207,7 +218,7 @@ export class TraceQueue {
     return this.hasBudget;
   }
 
-  /** An event was not created because no follower had budget left. */
+  /** Counts an event that was never created, because no follower had budget left. */
   drop(): void {
     this.#dropped++;
   }
@@ -240,7 +251,7 @@ export class TraceQueue {
   #wants(event: AnyTraceEvent, proposals: TracedProposals | undefined): boolean {
     const { log, idle, stores = false } = this.filter;
     if (event.kind === 'synced') {
-      // A sync covers all logs: it is recorded if an event that was recorded waited for it.
+      // A sync covers all logs, so show it only if this follower was shown a promise or vote that waited for it.
       const wanted = this.#awaitsSync;
       this.#awaitsSync = false;
       return wanted || idle;
@@ -254,7 +265,10 @@ export class TraceQueue {
   }
 }
 
-/** An event without values stays the same object, because it may still count more (`Tracer.newest`). */
+/**
+ * Returns the event without its values. An event that has none is not copied, because its `count` may still grow
+ * (`Tracer.newest`).
+ */
 function withoutValues(event: AnyTraceEvent): AnyTraceEvent {
   if (event.value === undefined && event.votes.length === 0) return event;
   return { ...event, value: undefined, votes: event.votes.map((vote) => ({ ...vote, value: undefined })) };

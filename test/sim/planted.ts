@@ -387,9 +387,9 @@ export const PLANTED_FAULTS: readonly PlantedFault[] = [
   },
   {
     name: 'history (b): a recovery of one slot is taken for a licence for the next',
-    find: '    this.#accept(undefined, first, value);\n  }\n\n  /**\n   * R8',
+    find: '    this.#accept(undefined, first, value);\n  }\n\n  /**\n   * Selects the value',
     replace:
-      '    this.#accept(undefined, first, value);\n    this.#accept(undefined, first + 1, value);\n  }\n\n  /**\n   * R8',
+      '    this.#accept(undefined, first, value);\n    this.#accept(undefined, first + 1, value);\n  }\n\n  /**\n   * Selects the value',
     isSeldom: true,
   },
   {

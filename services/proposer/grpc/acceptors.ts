@@ -1,8 +1,8 @@
 /**
- * Sessions with the acceptors: one stream to each.
+ * The proposer's streams to the acceptors, one for each.
  *
- * A message to all acceptors is encoded once, and every stream gets the same buffer. A stream that is far behind
- * takes no more Accepts: the protocol allows any to be lost, and the machine sends again what still matters.
+ * A message to all acceptors is encoded once, and every stream gets the same buffer. Accepts are dropped for a stream
+ * whose queue is too long: Paxos tolerates lost messages, and the core resends those that still matter.
  */
 import { messageOf } from '../../../shared/base/errors.ts';
 import { everyBeat } from '../../../shared/base/ticker.ts';
@@ -23,9 +23,9 @@ import { WINDOW_BYTES } from '../window.ts';
 
 export interface LinkPorts extends MemberPorts {
   readonly post: (event: ProposerEvent) => void;
-  /** An acceptor names a configuration in the place of the one that was asked for (R17). */
+  /** Called when an acceptor reports a newer configuration than the one that this proposer uses (R17). */
   readonly onConfiguration?: (newest: Configuration) => void;
-  /** An acceptor has shown its list of members, which may be older than one that another has shown (R18). */
+  /** Called when an acceptor sends its member list, which may be older than one from another acceptor (R18). */
   readonly onMembers?: (members: ClusterMembers) => void;
   readonly zone?: string | undefined;
 }
@@ -37,29 +37,32 @@ interface AcceptorLink {
 }
 
 /**
- * A stream has space for this proposer's window and for those of two peers. Only messages without values may fill the
- * rest.
+ * The bytes that a stream may queue: this proposer's window and those of two peers that forward to it. Beyond that,
+ * only messages without values are queued, up to `QUEUE_BYTES`.
  */
 export const VALUE_QUEUE_BYTES = 3 * WINDOW_BYTES;
 export const QUEUE_BYTES = 4 * WINDOW_BYTES;
-/** Bytes of batches in one frame of several messages: a frame may not outgrow `LIMITS.messageBytesMax`. */
+/** Maximum bytes of the messages that are combined into one frame, which must stay below `LIMITS.messageBytesMax`. */
 const FRAME_BYTES = 1024 * 1024;
 /**
- * Between heartbeats, which measure the round trip. An acceptor gives the session of a proposer that was silent for two
- * of them to another start. Milliseconds.
+ * Milliseconds between heartbeats to an acceptor, which measure the round trip. After two missed heartbeats, an
+ * acceptor lets another incarnation of this proposer replace its stream.
  */
 const PULSE_MS = 1_000;
-/** Three heartbeats. A connection that was cut stands much longer. Milliseconds. */
+/**
+ * Milliseconds without a reply to heartbeats after which an acceptor counts as unreachable. A broken connection takes
+ * much longer to close.
+ */
 const UNREACHABLE_MS = 3 * PULSE_MS;
 
 export class AcceptorLinks {
   readonly #ports: LinkPorts;
   readonly #links: readonly AcceptorLink[];
-  /** Messages of this turn, in their order. */
+  /** The messages queued in this turn, in order. */
   #gathered: { readonly to: number | undefined; readonly message: ToAcceptor }[] = [];
   #stopPulses: (() => void) | undefined;
 
-  /** Addresses by id, in the order of the ids: an acceptor's position is its place in that order. */
+  /** `addresses` must be sorted by acceptor id, because that order defines each acceptor's position. */
   constructor(addresses: ReadonlyMap<number, string>, ports: LinkPorts) {
     this.#ports = ports;
     this.#links = [...addresses].map(([id, address], position) => this.#link(id, address, position));
@@ -77,12 +80,12 @@ export class AcceptorLinks {
     return this.#links.map(({ member }) => member.id);
   }
 
-  /** Queues a message until the end of the turn; `to` undefined is for all. */
+  /** Queues a message until the end of the turn. If `to` is undefined, it goes to all acceptors. */
   send(to: number | undefined, message: ToAcceptor): void {
     this.#gathered.push({ to, message });
   }
 
-  /** Sends what this turn gathered: neighbours for the same receivers in one frame. */
+  /** Sends the messages queued in this turn. Consecutive messages with the same recipients share a frame. */
   flush(): void {
     if (this.#gathered.length === 0) return;
     const gathered = this.#gathered;
@@ -103,7 +106,7 @@ export class AcceptorLinks {
     }
   }
 
-  /** Positions of the acceptors that are connected, as a set of bits. */
+  /** Bit mask of the positions of the connected acceptors. */
   get connected(): number {
     let mask = 0;
     for (const { stream, position } of this.#links) if (stream.up) mask |= 1 << position;
@@ -119,8 +122,8 @@ export class AcceptorLinks {
   }
 
   /**
-   * Whether a log exists: true once a connected acceptor has it, false once enough of them do not, undefined if too few
-   * answer. `isEnough` judges the positions of the acceptors that answered.
+   * Asks the connected acceptors whether a log exists. Resolves to true if any has it, to false if enough of them do
+   * not, and to undefined if too few reply. `isEnough` gets the bit mask of the acceptors that have replied.
    */
   knows(log: string, isEnough: (positions: number) => boolean, timeoutMs: number): Promise<boolean | undefined> {
     const header = writeHeader(this.#ports.header);
@@ -148,7 +151,7 @@ export class AcceptorLinks {
     });
   }
 
-  /** Why acceptors are not connected, by id. */
+  /** Returns one line for each acceptor that has a connection problem, with the reason. */
   troubles(): string[] {
     return this.#links.flatMap(({ member: { id, trouble } }) =>
       trouble === undefined ? [] : [`acceptor ${id}: ${trouble}`],
@@ -170,7 +173,7 @@ export class AcceptorLinks {
   #transmit(to: number | undefined, messages: readonly ToAcceptor[], bytes: number): void {
     let frame: Buffer | undefined;
     for (const { position, stream } of this.#links) {
-      // A stream that is down loses the frame. On `acceptor-up` the machine sends again what is still open.
+      // Skip a stream that is down. The core resends pending messages when it gets `acceptor-up`.
       if ((to ?? position) !== position || !stream.up) continue;
       if (stream.queuedBytes + bytes <= VALUE_QUEUE_BYTES) stream.send((frame ??= encodeToAcceptor(messages)));
       else stream.send(encodeToAcceptor(messages.filter(({ kind }) => kind !== 'accept')));

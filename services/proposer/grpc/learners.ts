@@ -1,7 +1,7 @@
 /**
- * What a proposer reads from learners: the session table of a log that it begins to lead, and the entry of a slot below
- * the trim floor. Any learner can answer. The proposer asks the one that answered last, and after a moment another one
- * as well.
+ * The proposer's calls to learners: for the session table of a log that it begins to lead, and for the entry of a slot
+ * that acceptors have trimmed. Any learner can answer. The proposer asks the learner that answered last, and hedges
+ * with another one after a short delay.
  */
 import { SynodError, messageOf, shortened } from '../../../shared/base/errors.ts';
 import type { Budget } from '../../../shared/base/budget.ts';
@@ -27,7 +27,9 @@ import { everyBeat } from '../../../shared/base/ticker.ts';
 import { readMs, SessionTables } from '../session-tables.ts';
 import type { Table, TableRequest } from '../session-tables.ts';
 
-/** No learner can apply anything more of such a log, so it is as good as stopped. */
+/**
+ * The reason to report for a log with lost values. No learner can apply any more of it, so it is treated as stopped.
+ */
 const LOST =
   'acceptors have dropped values that no learner has any more. Put back the data directory of a learner that had them, or see docs/run/backup.md';
 
@@ -35,15 +37,18 @@ export interface LearnerPorts extends MemberPorts {
   readonly post: (event: ProposerEvent) => void;
   readonly timing: Timing;
   readonly scheduler: Scheduler;
-  /** For what learners send. */
+  /** The memory budget for session tables and entries received from learners. */
   readonly memory: Budget;
-  /** A learner names its configuration. Only acceptors are believed, so this only says whom to ask. */
+  /**
+   * Called with the configuration that a learner reports. Only acceptors are trusted on that, so it is just a hint of
+   * whom to ask.
+   */
   readonly onHearsay?: (reported: Configuration) => void;
 }
 
 interface ReportedStatus {
   readonly at: number;
-  /** The reasons, by log. */
+  /** The logs that are stopped at the learner, each with the reason. */
   readonly stopped: ReadonlyMap<string, string>;
   readonly owns: (log: string) => boolean;
 }
@@ -51,7 +56,7 @@ interface ReportedStatus {
 interface LearnerLink {
   readonly member: Member;
   asking: boolean;
-  /** Its last status, also from an earlier address: when it came, and which logs are stopped there, with the reason. */
+  /** The learner's last reported status. It is kept when the learner's address changes. */
   status: ReportedStatus | undefined;
 }
 
@@ -59,12 +64,12 @@ export class LearnerLinks {
   readonly #ports: LearnerPorts;
   readonly #links: LearnerLink[] = [];
   readonly #tables: SessionTables;
-  /** Reads that wait or are under way, by slot and log. */
+  /** The pending `readSlot` calls, as `SLOT LOG` keys. */
   readonly #reads = new Set<string>();
-  /** The index of the learner that is asked first. Each proposer begins with another one. */
+  /** The index of the learner that is asked first. It starts at this proposer's id, to spread the load. */
   #first: number;
   #stopPolling = (): void => undefined;
-  /** Logs that are stopped at every learner that answered lately, with the reason. */
+  /** The logs that are stopped at every learner that replied recently, each with the reason. */
   #stopped: ReadonlyMap<string, string> = new Map<string, string>();
 
   constructor(addresses: ReadonlyMap<number, string>, ports: LearnerPorts) {
@@ -91,17 +96,21 @@ export class LearnerLinks {
     this.#pollStatus(link);
   }
 
-  /** Whether a learner answered lately. */
+  /** Whether this learner has replied recently. */
   answers(id: number): boolean {
     return this.#links.some((link) => link.member.id === id && this.#isReachable(link));
   }
 
   loadSessions(log: string, slot: number): void {
-    // No learner has the table of a stopped log. The machine asks again, and gets it once a learner continues the log.
+    // Skip a log that is stopped everywhere, since no learner can send its table. The core keeps asking, and succeeds
+    // once a learner resumes the log.
     if (slot === 0 || !this.#stopped.has(log)) this.#tables.load(log, slot);
   }
 
-  /** Posts the entry of a slot; undefined if no learner has it. One read serves all who ask meanwhile. */
+  /**
+   * Fetches the entry of a slot and posts it to the core, as undefined if no learner has it. Concurrent calls for one
+   * slot share a read.
+   */
   readSlot(log: string, slot: number): void {
     const key = `${slot} ${log}`;
     if (this.#reads.has(key)) return;
@@ -132,7 +141,8 @@ export class LearnerLinks {
         timeoutMs: readMs(this.#ports.timing),
         signal,
       });
-      // It was dropped. Whatever it was, the log is a sequence now.
+      // Retention has dropped the slot, so the log is a sequence and not a decree. A no-op makes the core refuse the
+      // decree.
       if (answer.first > slot) return encodeEntry({ kind: 'no-op' });
       const found = answer.entries.find((entry) => entry.slot === slot);
       if (found === undefined) throw new SynodError('NOT_FOUND', `slot ${slot} is not learned yet`);
@@ -153,19 +163,22 @@ export class LearnerLinks {
   }
 
   /**
-   * Why a log takes no new values: it is stopped at every learner that answered within a minute. No client could read
-   * the values, and acceptors could never trim them. Undefined while one learner continues the log.
+   * Returns the reason if the log is stopped at every learner that replied within the last minute, and otherwise
+   * undefined. Such a log takes no new values: no client could read them, and acceptors could never trim them.
    */
   stoppedBecause(log: string): string | undefined {
     return this.#stopped.get(log);
   }
 
-  /** Learners that answered lately. */
+  /** The number of learners that have replied recently. */
   get reachable(): number {
     return this.#links.filter((link) => this.#isReachable(link)).length;
   }
 
-  /** They send their commands here, so they should find this start. */
+  /**
+   * Returns the learners for the readiness check that other members reach this process. Learners send their commands
+   * here.
+   */
   others(): StatusSource[] {
     return this.#links.map(({ member }) => member.statusSource());
   }
@@ -188,7 +201,10 @@ export class LearnerLinks {
     return { member: new Member('learner', id, address, this.#ports), asking: false, status: undefined };
   }
 
-  /** All acceptors in the settings may be gone, and a proposer has no disk that remembers others. */
+  /**
+   * Passes on the configuration that a learner reports. A proposer stores nothing, so this is how it finds the
+   * acceptors if all those in its settings have been replaced.
+   */
   #onConfiguration(reported: WireConfiguration): void {
     try {
       this.#ports.onHearsay?.(readConfiguration(reported));
@@ -207,7 +223,7 @@ export class LearnerLinks {
       .unary(LearnerServiceService.status, request, { timeoutMs: this.#ports.timing.callMs })
       .then(
         ({ header, stopped, lost, process, members, group }) => {
-          // The address of a learner that is gone may be given to another one.
+          // Check the id, because the address of a removed learner may have been given to another one.
           if (header !== undefined && header.id !== member.id) {
             const wrong = member.wrongAddress({ role: 'learner', id: header.id });
             member.recordFailure(wrong);
@@ -239,14 +255,14 @@ export class LearnerLinks {
   }
 
   #stoppedEverywhere(): ReadonlyMap<string, string> {
-    // A learner that is away may be restarting, so its last status counts for a while.
+    // An unreachable learner may only be restarting, so its last status counts for a while.
     const after = this.#ports.clock.now() - this.#ports.timing.idleMs;
     const all = this.#links.flatMap(({ status }) => (status !== undefined && status.at > after ? [status] : []));
     const named = all.flatMap((status) => [...status.stopped].filter(([log]) => status.owns(log))).reverse();
     return new Map(named.filter(([log]) => all.every((status) => status.stopped.has(log) || !status.owns(log))));
   }
 
-  /** Asks one learner after the other, the next if the one before failed or takes long. The first answer counts. */
+  /** Hedges a request: asks one learner, and the next one if that fails or is slow. Resolves with the first answer. */
   #fromAny<T>(abort: AbortController, ask: (link: LearnerLink, signal: AbortSignal) => Promise<T>): Promise<T> {
     const order = this.#links.map((_, i) => this.#links[(this.#first + i) % this.#links.length]);
     const count = order.length;

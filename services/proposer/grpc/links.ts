@@ -20,7 +20,7 @@ export interface Directories {
 }
 
 export class Links {
-  /** Of one configuration. */
+  /** The links to the acceptors of the current configuration. They are replaced when it changes. */
   acceptors: AcceptorLinks;
   readonly peers: PeerLinks;
   readonly learners: LearnerLinks;
@@ -53,7 +53,10 @@ export class Links {
       });
   }
 
-  /** Connects to the acceptors of a later configuration (R17). Those of the one before must be closed. */
+  /**
+   * Connects to the acceptors of a newer configuration (R17). The caller must have closed the links to the previous
+   * ones.
+   */
   connect(configuration: Configuration): void {
     if (this.#isClosed) return;
     const header = headerIn(this.#ports.header, configuration);
@@ -62,7 +65,7 @@ export class Links {
     this.acceptors.start();
   }
 
-  /** Goes on with the proposers and learners of a newer list (R18). */
+  /** Switches to the proposers and learners of a newer member list (R18). */
   adopt(members: ClusterMembers): void {
     this.#directories.proposers.adopt(members);
     this.#directories.learners.adopt(members);
@@ -77,14 +80,20 @@ export class Links {
     this.learners.close();
   }
 
-  /** For `Status.links`. `heartbeatMs`: the interval to report for other proposers. Default: none. */
+  /**
+   * Returns the rows of `Status.links`. If `heartbeatMs` is given, it is reported as the heartbeat interval of the
+   * links to other proposers.
+   */
   rows(heartbeatMs?: number): Link[] {
     const intervalMs = heartbeatMs === undefined ? undefined : Math.ceil(heartbeatMs);
     const peers = this.peers.links().map((link) => ({ ...link, intervalMs }));
     return [...this.acceptors.links(), ...peers, ...this.learners.links()];
   }
 
-  /** The other proposers and the learners, which should find this start; undefined while a directory has not been read yet. */
+  /**
+   * Returns the other proposers and the learners, for the readiness check that they reach this process. Undefined until
+   * both lists have been looked up.
+   */
   others(): readonly StatusSource[] | undefined {
     const { proposers, learners } = this.#directories;
     return proposers.isAsked && learners.isAsked ? [...this.peers.others(), ...this.learners.others()] : undefined;
@@ -94,7 +103,7 @@ export class Links {
     return this.#directories.proposers.members.get(proposer);
   }
 
-  /** What is wrong with the list of learners. */
+  /** The reason why the learners cannot be looked up, if there is one. */
   get learnersTrouble(): string | undefined {
     return this.#directories.learners.trouble;
   }

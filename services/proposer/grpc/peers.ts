@@ -1,7 +1,6 @@
 /**
- * Streams between proposers. Each proposer calls every other one and sends what it has to say on two connections:
- * heartbeats and its list of led logs on one, proposals and their answers on the other. So large proposals never delay
- * a heartbeat.
+ * Streams between proposers. Each proposer opens two connections to every other one: one for heartbeats and its list of
+ * led logs, and one for forwarded proposals and their answers. So large proposals never delay a heartbeat.
  */
 import { SynodError } from '../../../shared/base/errors.ts';
 import type { Forward, PeerMessage } from '../../../shared/paxos/peers.ts';
@@ -24,24 +23,30 @@ interface Peer {
   readonly member: Member;
   readonly heartbeats: PeerStream;
   readonly forwarding: PeerStream;
-  /** The start that answered last at its address. */
+  /** The incarnation that last answered at the peer's listed address. */
   incarnation: string | undefined;
-  /** Since when its heartbeats come although nothing can be forwarded to it. */
+  /** The time since which the peer's heartbeats have been arriving although the forwarding stream to it is down. */
   uncallableSince: number | undefined;
 }
 
-/** A proposer whose last message is this recent is alive: heartbeats are ten times as frequent. Milliseconds. */
+/**
+ * An incarnation counts as running if it has sent a message within this many milliseconds, which is ten default
+ * heartbeat intervals.
+ */
 const ALIVE_MS = 1_000;
-/** Longer than an attempt to connect that hangs (2.5 s) and the pause before the next one. Milliseconds. */
+/**
+ * Milliseconds that the forwarding stream may be down before the peer's heartbeats are ignored. This exceeds a
+ * connection attempt that hangs (2.5 s) plus the pause before the next one.
+ */
 const UNCALLABLE_MS = 4_000;
 
 export class PeerLinks {
   readonly #ports: LinkPorts;
   readonly #expected: Expected;
   readonly #peers = new Map<number, Peer>();
-  /** The streams that each peer has open here. */
+  /** The streams that each peer has open to this proposer. */
   readonly #inbound = new Map<number, Set<Stream<Buffer>>>();
-  /** The newest start of each peer that opened a stream here, and the time of its last message. */
+  /** For each peer, the latest incarnation that opened a stream to this proposer, and the time of its last message. */
   readonly #starts = new Map<number, { readonly incarnation: string; receivedAt: number }>();
 
   constructor(members: ReadonlyMap<number, string>, ports: LinkPorts) {
@@ -50,7 +55,7 @@ export class PeerLinks {
     for (const [id, address] of members) if (id !== ports.header.id) this.#peers.set(id, this.#peer(id, address));
   }
 
-  /** Their ids. */
+  /** The ids of the known peers. */
   get known(): number[] {
     return [...this.#peers.keys()];
   }
@@ -78,7 +83,7 @@ export class PeerLinks {
     start(peer);
   }
 
-  /** Whether the peer takes messages, or sends some itself. */
+  /** Whether a stream to or from the peer is open. */
   answers(id: number): boolean {
     return this.#peers.get(id)?.heartbeats.up === true || (this.#inbound.get(id)?.size ?? 0) > 0;
   }
@@ -131,7 +136,7 @@ export class PeerLinks {
     return { onMessage, onEnd: () => stream.end() };
   }
 
-  /** The other proposers, which should find this start. */
+  /** Returns the other proposers, for the readiness check that they reach this process. */
   others(): StatusSource[] {
     return [...this.#peers.values()].map(({ member }) => member.statusSource());
   }
@@ -162,10 +167,11 @@ export class PeerLinks {
       );
     const now = this.#ports.clock.now();
     const other = this.#starts.get(id);
-    // A start that was cut off does not count as running: the next one may be at another address.
+    // An incarnation that has gone silent does not count as running, even if its streams are still open: the peer may
+    // have restarted at another address.
     const isRunning =
       other !== undefined && (this.#inbound.get(id)?.size ?? 0) > 0 && now - other.receivedAt < ALIVE_MS;
-    // Of two that run, the one at the listed address is meant, whichever came first.
+    // If two processes run with the same id, the one at the listed address wins, whichever connected first.
     if (isRunning && other.incarnation !== incarnation && this.#peers.get(id)?.incarnation !== incarnation)
       throw new SynodError(
         'FAILED_PRECONDITION',
@@ -174,12 +180,16 @@ export class PeerLinks {
       );
     this.#starts.set(id, { incarnation, receivedAt: now });
     const peer = this.#peers.get(id);
-    // The last heartbeats of an earlier start may have come after its port was closed.
+    // Reset the timer for a new incarnation. The old one's last heartbeats may have arrived after its port was closed,
+    // and started the timer.
     if (peer !== undefined && other?.incarnation !== incarnation) peer.uncallableSince = undefined;
     return id;
   }
 
-  /** Throws ABORTED if another start has taken the place of this one. */
+  /**
+   * Records that a frame has arrived from a peer. Throws ABORTED if another incarnation of that peer has connected
+   * since.
+   */
   #onFrame(id: number, incarnation = ''): void {
     const start = this.#starts.get(id);
     if (start?.incarnation !== incarnation)
@@ -191,13 +201,15 @@ export class PeerLinks {
   #receive(from: number, message: PeerMessage): void {
     if (message.kind === 'heartbeat' && message.proposer !== from)
       throw new SynodError('INVALID_ARGUMENT', `proposer ${from} sent a heartbeat of proposer ${message.proposer}`);
-    // Its list of logs is asked for again once a heartbeat counts.
+    // Ignore the heartbeats and log lists of a peer that cannot be called. Its list is requested again once its
+    // heartbeats count.
     if ((message.kind === 'heartbeat' || message.kind === 'led-change') && this.#isUncallable(from)) return;
     this.#ports.post({ kind: 'peer', from, message });
   }
 
   /**
-   * Such a peer must count as unreachable. Otherwise proposals would wait for it to lead, and it would never hear of them.
+   * Whether the forwarding stream to a peer has been down for too long. Such a peer must count as dead even if its
+   * heartbeats arrive. Otherwise proposals would wait for it to lead, and it would never receive them.
    */
   #isUncallable(id: number): boolean {
     const peer = this.#peers.get(id);
@@ -207,7 +219,9 @@ export class PeerLinks {
     return now - peer.uncallableSince >= UNCALLABLE_MS;
   }
 
-  /** The proposal was not sent. It is refused at once, because no answer can come. */
+  /**
+   * Posts a refusal on the peer's behalf for a proposal that could not be sent, so that it does not wait for a timeout.
+   */
   #notForwarded(to: number, { id, incarnation, log }: Forward): void {
     const answer = {
       kind: 'refused',
@@ -241,8 +255,8 @@ export class PeerLinks {
           if (method === 'forwarding') peer.uncallableSince = undefined;
         },
         onDown: (_reason, refused) => {
-          // If the peer has a stream open here, it runs, and the refusal is an old one that a connection repeats until
-          // it tries again.
+          // If the peer has a stream open to this proposer, it is running. The refusal is then a stale error, which the
+          // connection repeats until its next attempt.
           const isGone = refused && (this.#inbound.get(id)?.size ?? 0) === 0;
           this.#ports.post({ kind: 'peer-down', peer: id, refused: isGone });
         },

@@ -1,4 +1,4 @@
-/** The methods of ProposerService and PeerService over a proposer's node. */
+/** Implements the gRPC methods of ProposerService and PeerService on top of a `ProposerNode`. */
 import { SynodError } from '../../../shared/base/errors.ts';
 import { service } from '../../../shared/rpc/methods.ts';
 import type { ServedService } from '../../../shared/rpc/methods.ts';
@@ -101,7 +101,10 @@ function finish(node: ProposerNode, self: Expected, request: FinishRequest, call
   return { leader: node.machine.leaderOf(message.log) };
 }
 
-/** A request that could not be decoded arrives as the error that says why. */
+/**
+ * Wraps a handler so that it only sees valid requests. A request that could not be decoded arrives as a SynodError,
+ * which is thrown.
+ */
 function decoded<Req, Res>(handler: UnaryHandler<Req, Res>): UnaryHandler<Req, Res> {
   return (request, call) => {
     if (request instanceof SynodError) throw request;

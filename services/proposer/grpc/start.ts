@@ -1,4 +1,4 @@
-/** A proposer as a process runs it: its node, its connections, its gRPC services, and when it is ready. */
+/** Assembles a running proposer: its node, its connections, its gRPC services, and its readiness checks. */
 import { ProposerNode } from '../node.ts';
 import type { ProposerNodeOptions } from '../node.ts';
 import { ProposerTrace } from '../trace.ts';
@@ -34,9 +34,9 @@ export interface RunningProposer extends RunningRole {
   readonly host: Host;
   readonly node: ProposerNode;
   readonly links: Links;
-  /** Why it cannot do its job now; empty when it can. */
+  /** Returns the reasons why the proposer is not ready; empty if it is ready. */
   notReady(): string[];
-  /** Ends at once: no log is handed over. */
+  /** Stops the proposer at once, without handing over its logs. */
   abandon(): Promise<void>;
 }
 
@@ -112,7 +112,8 @@ class ProposerProcess implements RunningProposer {
         status: () => this.#status(),
         listed: this.#config.acceptors,
       }),
-      // Clients and proposers use the same port. Limits for clients would also cut the long streams of proposers.
+      // Clients and other proposers share this port, so use the connection limits for members. Those for clients would
+      // cut the long-lived streams of proposers.
       facing: 'roles',
       cluster: this.#config.cluster,
       toStatus: (error) => statusOf(error, error instanceof RefusedError ? error.leader : undefined),
@@ -127,8 +128,8 @@ class ProposerProcess implements RunningProposer {
   }
 
   /**
-   * Half of the time goes to answers and to the hand-over of logs. Calls that are still open later end with outcome
-   * unknown.
+   * Stops gracefully. Half of `graceMs` is spent on answering proposals and handing over logs. Calls that are still
+   * open at the end fail with outcome `unknown`.
    */
   async stop(graceMs: number): Promise<void> {
     await this.host.stop({
@@ -140,7 +141,7 @@ class ProposerProcess implements RunningProposer {
     });
   }
 
-  /** Also ends what a failed start had begun. */
+  /** Stops at once. It also cleans up after a failed start. */
   async abandon(): Promise<void> {
     await this.host.stop({
       callsMs: 0,
@@ -155,7 +156,7 @@ class ProposerProcess implements RunningProposer {
     this.links.close();
   }
 
-  /** R17: goes on with the acceptors of a newer configuration. */
+  /** R17: switches to the acceptors of a newer configuration. */
   #reconfigure(newest: Configuration): void {
     const { host, links } = this;
     if (!isNewer(newest, host.later)) return;
@@ -166,7 +167,8 @@ class ProposerProcess implements RunningProposer {
     this.node.reconfigure(quorumOf(newest), () => {
       this.#metrics.reconfigure(acceptors);
       this.#trace.acceptors = acceptors;
-      // Otherwise the machine is about to take a still newer one, and must hear nothing of this.
+      // Do not connect if an even newer configuration has arrived meanwhile: the core is about to switch to that one,
+      // and must get no messages from this one.
       if (host.later === newest) links.connect(newest);
     });
   }
@@ -178,7 +180,10 @@ class ProposerProcess implements RunningProposer {
     this.links.adopt(members);
   }
 
-  /** Other proposers hand their logs over to one in the preferred zone, so it asks for them only while it could be elected and serve. */
+  /**
+   * Updates whether this proposer advertises itself as preferred. Other proposers then hand their logs over to it, so
+   * it must be in the preferred zone, reach a quorum, and be ready.
+   */
   #updatePreference(): void {
     const { leaderZone } = this.#members;
     const isPreferred =
@@ -308,17 +313,17 @@ class ProposerProcess implements RunningProposer {
     ];
   }
 
-  /** True, or why not. */
+  /** The readiness check for the acceptors. Returns true, or the reason for failing. */
   #reachesAcceptors(): true | string {
     const { links } = this;
     const { machine } = this.node;
     const isLed = (): boolean => machine.ledCount > 0 || machine.peers().some((peer) => peer.alive && peer.led > 0);
     const { connected } = links.acceptors;
     const { quorum } = machine;
-    // A leader goes on without a phase-1 quorum, which a probe needs, and takes what the others forward. Clients need
-    // not go elsewhere.
+    // Stay ready with only a phase-2 quorum as long as some log has a leader. Probes fail without a phase-1 quorum, but
+    // an existing leader keeps working, so clients need not go elsewhere.
     if (!quorum.isPhase1(connected) && quorum.isPhase2(connected) && isLed()) return true;
-    // Without connections the probes fail as well, but only the connections say why.
+    // Check the connections before the probes. Both fail in this case, but only the connections give the cause.
     if (!hasBothQuorums(quorum, connected))
       return `connected to ${bitCount(connected)} of ${quorum.size} (${quorum.name}); ${links.acceptors.troubles().join('; ')}`;
     if (machine.failedProbes < FAILED_PROBES_MAX) return true;
@@ -326,8 +331,8 @@ class ProposerProcess implements RunningProposer {
   }
 
   /**
-   * An idle leader that is cut off does not hear of its successor. If it named itself, clients would come back and wait
-   * here.
+   * Returns the leader to suggest to clients. This proposer names itself only if it reaches a quorum: an idle leader
+   * that is partitioned off does not learn of its successor, and would keep attracting clients.
    */
   #leaderForClients(log: string): number | undefined {
     const { machine } = this.node;
@@ -380,7 +385,7 @@ class ProposerProcess implements RunningProposer {
   }
 }
 
-/** `stateBytes`: the memory that the machine may fill. */
+/** Derives the options of the Paxos core from the settings. `stateBytes` is the memory that the core may use. */
 function machineOptions(config: ProposerConfig, stateBytes: number): ProposerNodeOptions['machine'] {
   return {
     silenceMsMin: silenceMsOf(config),

@@ -23,25 +23,27 @@ export { ACCEPTOR_DEFAULTS } from './types.ts';
 export type { AcceptorLogStatus } from './log.ts';
 export type { AcceptorEffect, AcceptorEvent, AcceptorOptions } from './types.ts';
 
-/** How long after its grace period a proposer is remembered. Milliseconds. */
+/** Milliseconds after the end of its grace period until a silent proposer is removed from `#lastSeen`. */
 const FORGET_PROPOSER_MS = 60_000;
 
 type FromProposer = AcceptorEvent & { kind: 'proposer' };
 type FromLearner = AcceptorEvent & { kind: 'learner' };
 
 export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
-  /** Restore every record of the journal into it before the first step. Afterwards only steps change it. */
+  /**
+   * The caller restores every journal record into this state before the first step. Afterwards only steps change it.
+   */
   readonly state = new AcceptorState();
   readonly #options: AcceptorOptions;
   readonly #out: Output;
   readonly #oldVotes: OldVotes;
   readonly #trimming: Trimming;
-  /** When each start of a proposer was last heard from, and on which stream, by owner. */
+  /** For each incarnation of a proposer (`ownerKey`): when its last message arrived, and on which stream. */
   readonly #lastSeen = new Map<string, { readonly at: number; readonly stream: string }>();
   #isClosed = false;
   #now = 0;
 
-  /** `position`: where the journal continues. */
+  /** `position` is the journal position that the next record will get. */
   constructor(position: number, options: Partial<AcceptorOptions> = {}) {
     this.#options = { ...ACCEPTOR_DEFAULTS, ...options };
     this.#out = new Output(position);
@@ -64,7 +66,8 @@ export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
     const refuse = (reason: RejectReason): void => this.#out.reject(event.from, prepare, reason, log);
     const { ballot, purpose } = prepare;
     if (prepare.to !== undefined && prepare.to <= log.floor) return refuse('floor');
-    // R1: the owner of the promised ballot gets another answer, for any range, and nothing changes.
+    // R1: the owner of the promised ballot may repeat its Prepare for any range of slots. The acceptor reports the
+    // votes again and changes no state.
     if (sameBallot(ballot, log.promised)) return this.#report(event, log, prepare, loaded);
     if (compareBallots(ballot, log.promised) < 0 || compareBallots(ballot, log.voted) < 0) return refuse('ballot');
     const isLed = this.#hasLiveLeader(log, event.owner);
@@ -93,7 +96,8 @@ export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
     if (votes === undefined) return;
     const page = firstPage(votes.ranges, this.#options.pageBytes);
     let until = page.until ?? (votes.end < end ? votes.end : undefined);
-    // R10: a page states its range, so that the reply to a shorter question is never taken for that to a longer one.
+    // R10: if there are votes beyond the requested range, state where the page ends. Otherwise the proposer could
+    // mistake this page for the complete reply to another Prepare with a longer range.
     if (until === undefined && end <= log.highest) until = Math.max(from, end);
     this.#out.reply(event.from, {
       kind: 'promised',
@@ -117,17 +121,18 @@ export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
     const { ballot, first, batch } = accept;
     const end = first + batch.count;
     if (first < log.floor) return refuse('floor');
-    // R2: a vote must be at or above the promise of the log …
+    // R2: a vote must be at or above the promise of the log.
     if (compareBallots(ballot, log.promised) < 0) return refuse('ballot');
     if (ballot.round > LIMITS.roundMax) return refuse('round');
-    // Every slot below a vote must get a value eventually, so a vote must not be far above the others.
+    // Every slot below a vote must get a value eventually, so refuse a vote that is too far above the watermark.
     const most = Math.min(LIMITS.slotsMax, Math.max(accept.watermark, log.watermark) + LIMITS.slotsAheadMax);
     if (end > most || accept.watermark > LIMITS.slotsMax) return refuse('ahead');
     const closed = isFast(ballot) ? notFast(log, accept) : undefined;
     if (closed !== undefined) return refuse(closed);
     if (end - 1 > log.highest && !this.#options.space.mayGrow(log, first, this.state)) return refuse('space');
 
-    // Above every vote of the log, none can stand in the way: old ones need not be read from the journal.
+    // A ballot above every vote in the log cannot conflict with any of them, so skip reading old votes from the
+    // journal.
     const votes =
       compareBallots(ballot, log.voted) > 0
         ? { ranges: [], end }
@@ -136,24 +141,26 @@ export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
     let again = loaded?.again ?? 0;
     for (const { from, to, value } of votes.ranges) {
       const order = compareBallots(ballot, value.ballot);
-      // … and the promise of the slot is also the ballot of its vote.
+      // An earlier vote in the slot also acts as a promise for that slot, so a lower ballot is refused.
       if (order < 0) return refuse('ballot');
       if (order > 0) continue;
       if (!value.batch.equals(batch.slice(from - first, to - first))) {
-        // R2: one vote per ballot. At a fast ballot, a proposer that comes second is told which value came first.
+        // R2: an acceptor votes for only one value per slot and ballot. At a fast ballot, the rejection includes the
+        // value that came first.
         const voted = isFast(ballot) ? value.batch.values()[0] : undefined;
         return this.#out.reject(event.from, accept, 'conflict', log, voted);
       }
       again += to - from;
     }
-    // R14: a short Accept can span hundreds of megabytes, so no votes are kept. If one changes, the check begins again.
+    // R14: the old votes in the slots of a small Accept can total hundreds of megabytes, so they are loaded and checked
+    // in parts. If an old vote changes in between, the check starts over.
     if (votes.end < end) return this.#oldVotes.load(event, log, { from: votes.end, to: end, again });
 
     if (again < batch.count) {
       if (!this.#fits(log, batch.bytes.length)) return refuse('space');
       this.#vote(this.state.keep(log), accept, event.from);
     }
-    // A duplicate gets the same reply, once everything that the first reply depends on is durable (R3, in the node).
+    // A duplicate Accept gets the same reply as the original. The node delays the reply until the vote is durable (R3).
     this.#out.reply(event.from, acceptedAt(log, ballot, first, batch));
     if (accept.chosenFrom !== undefined) noteChosen(log, { ballot, from: accept.chosenFrom, to: accept.watermark });
     raiseWatermark(log, accept.watermark);
@@ -166,13 +173,17 @@ export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
     const vote = { kind: 'vote', log: log.name, ballot, first, batch, watermark } as const;
     this.state.addVote(log, vote, this.#out.persist(vote));
     this.#out.push({ kind: 'publish', votes: votesOf(vote, true), awaitedBy: accept.awaitedBy });
-    // The proposer that opened the ballot counts all votes, so it notices a collision as early as possible.
+    // Send a copy of a fast vote to the proposer that opened the ballot, which counts all votes to detect collisions
+    // early.
     if (isFast(ballot) && log.opener !== undefined && log.opener !== from && sameBallot(ballot, log.promised))
       this.#out.reply(log.opener, { ...acceptedAt(log, ballot, first, batch), voted: batch.values()[0] });
     this.#out.note({ kind: 'voted', log: log.name, ballot, first, count: batch.count, bytes: batch.bytes.length });
   }
 
-  /** R2: fast voting opens at the promised ballot, and the next promise closes it. */
+  /**
+   * Handles Any, which opens the log for fast voting. R2: only the promised ballot can be opened, and the next promise
+   * closes it.
+   */
   #onAny(from: string, any: Any): void {
     const log = this.state.logs.get(any.log);
     if (log === undefined || !sameBallot(any.ballot, log.promised)) return this.#out.reject(from, any, 'ballot', log);
@@ -186,7 +197,9 @@ export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
     this.#out.reply(from, { kind: 'opened', log: log.name, ballot: any.ballot });
   }
 
-  /** A log that is not here is a new one, and is kept once it has a promise or a vote. */
+  /**
+   * Returns the log, or the reason why it cannot be created. A new log is stored only once it has a promise or a vote.
+   */
   #logFor(name: string): LogRecord | RejectReason {
     return this.state.logs.get(name) ?? this.#options.space.whyNoLog(name, this.state) ?? newLog(name);
   }
@@ -195,7 +208,10 @@ export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
     return this.#out.fits(bytes + this.#options.space.reservedFrom(log));
   }
 
-  /** Whether a leader other than the asker was heard from within its grace period, from the start that the promise names. */
+  /**
+   * Whether another proposer leads the log, and the incarnation that owns the promise has sent a message within the
+   * grace period.
+   */
   #hasLiveLeader(log: LogRecord, asker: Owner): boolean {
     const at = this.#lastSeen.get(ownerKey(log.promised))?.at ?? -Infinity;
     return isLedByOther(log, asker) && this.#now - at < this.#options.graceMs;
@@ -224,7 +240,10 @@ export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
     this.#out.replyLearner(event.from, chosen.length > 0 ? { ...fetched, chosen } : fetched);
   }
 
-  /** R13: the last slot with a vote, for a read index. */
+  /**
+   * R13: replies with the highest slot that has a vote, from which a learner computes the index for a linearizable
+   * read.
+   */
   #onQuestion(to: string, { log, id }: TipQuestion): void {
     const readIndex = this.state.isEnded(log) ? ENDED_TIP : (this.state.logs.get(log)?.highest ?? -1);
     this.#out.push({ kind: 'reply-tip', to, message: { kind: 'tip', log, id, tip: readIndex } });
@@ -233,7 +252,7 @@ export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
   // ── events ───────────────────────────────────────────────────────────────────────────────────────────────────────────
 
   #handle(event: AcceptorEvent, loaded: Loaded | undefined): void {
-    // R17: this also ends what was postponed before the configuration closed.
+    // R17: a closed configuration ignores requests, including those that were waiting for old votes when it closed.
     if (this.#isClosed && !outlivesClosing(event)) return;
     const out = this.#out;
     switch (event.kind) {
@@ -254,7 +273,7 @@ export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
         return again && this.#handle(again.event, again.loaded);
       }
       case 'tick':
-        // A proposer that calls without a session is never reported gone.
+        // Forget silent proposers. One that uses single calls instead of a stream never causes a `proposer-gone` event.
         for (const [owner, { at }] of this.#lastSeen)
           if (this.#now - at > this.#options.graceMs + FORGET_PROPOSER_MS) this.#lastSeen.delete(owner);
         return this.#trimming.tick(this.#now);
@@ -278,7 +297,8 @@ export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
   }
 
   #onProposer(event: FromProposer, loaded: Loaded | undefined): void {
-    // Work that was postponed is no sign of life.
+    // A message that is handled again after a journal read arrived earlier, so it does not show that the proposer is
+    // still alive.
     if (loaded === undefined) this.#lastSeen.set(ownerKey(event.owner), { at: this.#now, stream: event.from });
     const { message } = event;
     const isAsking = message.kind === 'prepare' || message.kind === 'accept' || message.kind === 'any';
@@ -292,7 +312,8 @@ export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
         return this.#onAny(event.from, message);
       case 'resign': {
         const log = this.state.logs.get(message.log);
-        // Without room it is like a lost message: the grace period ends on its own.
+        // If the journal is full, drop the resignation like a lost message: the leader's grace period expires on its
+        // own.
         if (log?.state !== 'led' || !sameBallot(log.promised, message.ballot) || !this.#out.fits()) return;
         this.#out.persist({ kind: 'resign', log: log.name, ballot: message.ballot });
         log.state = 'closed';
@@ -322,11 +343,12 @@ export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
         const log = this.#trimming.onEnded(event.from, event.disk, message.log);
         const leader = log && this.#lastSeen.get(ownerKey(log.promised));
         if (log === undefined || leader === undefined) return;
-        // A leader at rest would never ask, and go on to say that it leads the log.
+        // Send the leader an unsolicited rejection. An idle leader sends no requests, so it would keep claiming the
+        // ended log.
         return this.#out.reject(leader.stream, { kind: 'prepare', log: log.name, ballot: log.promised }, 'ended');
       }
       case 'wish':
-        // Who wants values belongs to the stream, not to the log.
+        // Whether a learner wants values is a property of its stream, which the role tracks. No log changes.
         return;
       default:
         return assertNever(message);

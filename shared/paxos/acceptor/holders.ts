@@ -1,15 +1,21 @@
 /** Which learners must hold a slot before an acceptor drops its votes for it (R10). */
 
 export interface HolderRule {
-  /** The learners whose reports count. Without this field, every disk counts. */
+  /** The ids of the learners whose reports count. If absent, the report of every learner disk counts. */
   readonly learners?: readonly number[];
-  /** How many of them must hold a slot. */
+  /** The number of these learners that must hold a slot. */
   readonly count: number;
-  /** The zones whose loss a slot must survive. For each, one of the learners outside it must hold the slot. */
+  /**
+   * The zones whose loss a slot must survive. For each zone, at least one of the learners in `outside` must hold the
+   * slot.
+   */
   readonly zones: readonly { readonly zone: string; readonly outside: readonly number[] }[];
-  /** The rule of a log that only some of these learners hold (R19); undefined for any other log. */
+  /** R19: returns the rule for a log that only one group of learners holds, or undefined for any other log. */
   readonly narrowed?: (log: string) => HolderRule | undefined;
-  /** The number of the list of members that `narrowed` follows. Rules are compared as JSON, in which a function does not show. */
+  /**
+   * The number of the member list that `narrowed` is based on. Rules are compared as JSON, which omits functions, so
+   * this number makes a change of `narrowed` visible.
+   */
   readonly list?: number;
 }
 
@@ -19,7 +25,10 @@ export function ruleOfLog(rule: HolderRule, log: string): HolderRule {
 
 export const ANY_TWO_DISKS: HolderRule = { count: 2, zones: [] };
 
-/** A learner has all slots below `slot`. `learner` is undefined for a disk that is not on record. */
+/**
+ * A learner's report that it has all slots below `slot`. `learner` is undefined if the acceptor does not know whose
+ * disk reported.
+ */
 export interface Holding {
   readonly learner: number | undefined;
   readonly slot: number;
@@ -29,20 +38,20 @@ export function counts({ learners }: HolderRule, learner: number | undefined): b
   return learners === undefined || learners.includes(learner ?? 0);
 }
 
-/** The slot below which these learners meet the rule. */
+/** Returns the highest slot such that enough learners hold all slots below it to satisfy the rule. */
 export function findHeldSlot(rule: HolderRule, holdings: readonly Holding[]): number {
   const counted = holdings.filter(({ learner }) => counts(rule, learner)).sort((a, b) => b.slot - a.slot);
   const byZone = rule.zones.map(({ outside }) => counted.find(({ learner = 0 }) => outside.includes(learner)));
   return Math.min(...[counted[rule.count - 1], ...byZone].map((holding) => holding?.slot ?? 0));
 }
 
-/** How many further learners would have to join these, at least, to meet the rule. */
+/** Returns a lower bound on how many more learners are needed, besides the given ones, to satisfy the rule. */
 export function countMissing(rule: HolderRule, learners: readonly (number | undefined)[]): number {
   const counted = learners.filter((learner) => counts(rule, learner));
   return Math.max(rule.count - counted.length, findSoleZone(rule, counted) === undefined ? 0 : 1);
 }
 
-/** A zone that the rule protects, and outside of which none of these learners runs. */
+/** Returns a zone of the rule whose loss would take all the given learners with it, if there is one. */
 export function findSoleZone({ zones }: HolderRule, learners: readonly (number | undefined)[]): string | undefined {
   return zones.find(({ outside }) => !outside.some((learner) => learners.includes(learner)))?.zone;
 }

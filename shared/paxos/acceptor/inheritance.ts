@@ -1,6 +1,6 @@
 /**
- * What a member of a configuration inherits in a log from the configuration before (R17): the floor, the watermark, and for each slot one
- * value or none. It is stored as ordinary records:
+ * State transfer in a reconfiguration (R17). For each log, an acceptor of the new configuration inherits from the
+ * previous one the floor, the watermark, and at most one value per slot. It stores these as ordinary journal records:
  *
  *   log (closed at ballot zero: partial) ─▶ votes at `INHERITED`, window by window ─▶ promise (whole)
  */
@@ -20,14 +20,14 @@ import type { AcceptorEvent } from './types.ts';
 
 /** The first promise in an inherited log. It ends fast voting at ballot zero, and is below the first ballot of every proposer. */
 const FIRST_PROMISE: Ballot = { ...BALLOT_ZERO, round: 1, proposer: 1, kind: CLASSIC };
-/** Closed acceptors are as if they had promised this. */
+/** A ballot above all others. The acceptors of a closed configuration never vote again, as if they had promised it. */
 const ABOVE_ALL: Ballot = { ...FIRST_PROMISE, round: Infinity };
 
-/** A part of what is inherited in one log. */
+/** The inherited records for one range of slots of a log. A long log is transferred as several windows. */
 export interface Window {
-  /** Empty if there is nothing. */
+  /** Empty if the log has no floor and the range has no values. */
   readonly records: readonly AcceptorRecord[];
-  /** The slot from which to ask again; undefined if the log ends here. */
+  /** The first slot of the next window, or undefined if the log ends in this one. */
   readonly next: number | undefined;
 }
 
@@ -36,15 +36,21 @@ export function outlivesClosing({ kind }: AcceptorEvent): boolean {
   return kind === 'hand-over' || kind === 'inherit' || kind === 'loaded';
 }
 
-/** What is handed over is the answer to this question, which promises nothing. */
+/**
+ * Builds the Prepare that stands for a hand-over request, so that the acceptor can report its votes as in phase 1.
+ * Nothing is promised.
+ */
 export function handOverRequest(log: string, from: number): Prepare {
   const rest = { purpose: 'finish', fromWatermark: false, override: false, ask: false } as const;
   return { kind: 'prepare', log, ballot: BALLOT_ZERO, from, to: undefined, ...rest };
 }
 
 /**
- * What closed acceptors leave in a log from a slot on, as far as all their pages reach: R8, with the quorum system of their configuration.
- * `pages`: by position, of a phase-1 quorum at least. `bytesMax`: of the values in one record. Throws if the pages break R8.
+ * Computes what is inherited from the acceptors of a closed configuration, from slot `from` to the end of their
+ * shortest page. Values are selected as in phase 1 (R8), with the closed configuration's quorum system. Throws if the
+ * pages violate R8.
+ *
+ * `pages` is keyed by acceptor position and must cover a phase-1 quorum. `bytesMax` limits the values in one record.
  */
 export function fromClosed(
   pages: ReadonlyMap<number, Promised>,
@@ -60,8 +66,9 @@ export function fromClosed(
 }
 
 /**
- * The same from one complete member of the new member's own configuration. Its later votes do as well as what it inherited: where a value was
- * chosen before, they are for that value, and elsewhere any value may be inherited.
+ * Like `fromClosed`, but copies from one acceptor of the new configuration that has already inherited everything. That
+ * acceptor's later votes are as good as its inherited values: in a slot that was chosen before, they are for the chosen
+ * value, and in any other slot any value may be inherited.
  */
 export function fromComplete(page: Promised, from: number, bytesMax: number): Window {
   return makeWindow([page], from, bytesMax, () =>
@@ -101,7 +108,7 @@ function makeWindow(
   };
 }
 
-/** Neighbours in one batch, up to the limits of a record. */
+/** Joins the values of adjacent slots into as few batches as the limits of a record allow. */
 function joinAdjacent(values: readonly Values[], bytesMax: number): { first: number; batch: Batch }[] {
   const runs: { first: number; to: number; batches: Batch[] }[] = [];
   for (const { from, to, batch } of values) {
@@ -123,20 +130,21 @@ function joinAdjacent(values: readonly Values[], bytesMax: number): { first: num
 }
 
 /**
- * The record that makes an inherited log whole. Store it only when the others are durable: the head of a segment may speak of a promise
- * that is still queued, and a crash could leave that without the values.
+ * Returns the record that marks an inherited log as whole. Store it only after the log's other records are durable: the
+ * head of a journal segment can include a promise that is still queued, so a crash could preserve the promise and lose
+ * the values.
  */
 export function wholeRecord(log: string): AcceptorRecord {
   return { kind: 'promise', log, ballot: FIRST_PROMISE, lead: false };
 }
 
-/** Stores inherited records, all or none. */
+/** Stores inherited records. If the journal has no room for all of them, none is stored. */
 export function inherit(state: AcceptorState, out: Output, event: AcceptorEvent & { kind: 'inherit' }): void {
   const { from, records, learners, coming } = event;
   state.totals.coming = coming ?? state.totals.coming;
   const isStored = out.fits(bytesOfRecords(records));
   for (const record of isStored ? records : []) {
-    // Promises and votes may have been given since the records were asked for.
+    // Skip a log that has become whole since the records were requested: it may have new promises and votes.
     if ('log' in record && state.isWhole(record.log)) continue;
     if (record.kind === 'learner' && state.learnerDisks.has(record.learner)) continue;
     state.restore(record, out.persist(record));
@@ -146,7 +154,7 @@ export function inherit(state: AcceptorState, out: Output, event: AcceptorEvent 
   out.push({ kind: 'reply-inherit', to: from, isStored });
 }
 
-/** The most that these records take in a journal. */
+/** Returns an upper bound on the bytes that these records take in the journal. */
 function bytesOfRecords(records: readonly AcceptorRecord[]): number {
   const bytesOf = (record: AcceptorRecord): number => {
     if (record.kind === 'tombstones') return 16 * record.tombstones.length;
@@ -155,7 +163,10 @@ function bytesOfRecords(records: readonly AcceptorRecord[]): number {
   return records.reduce((sum, record) => sum + RECORD_BYTES + bytesOf(record), 0);
 }
 
-/** Whether the record proves a promise or vote of the acceptor's own. What is inherited may be stored before it takes part. */
+/**
+ * Whether the record shows that this acceptor has itself promised or voted. Inherited records do not: they can be
+ * stored before the acceptor takes part.
+ */
 export function provesTakingPart(record: AcceptorRecord): boolean {
   if (record.kind === 'vote') return compareBallots(record.ballot, INHERITED) > 0;
   if (record.kind === 'log') return compareBallots(record.promised, FIRST_PROMISE) > 0;

@@ -39,7 +39,10 @@ export interface LogRecord {
   state: LogState;
   /** The first slot that is open for fast voting at the promised fast ballot. Undefined at ballot zero, which is open from slot 0. */
   openFrom: number | undefined;
-  /** The stream of the proposer that opened the log. It is told what others propose. */
+  /**
+   * The stream of the proposer that opened the log for fast voting. It gets a copy of each vote for another proposer's
+   * value.
+   */
   opener: string | undefined;
   /** Votes for slots at or above the watermark. Older votes are in the journal. */
   readonly votes: RangeMap<Vote>;
@@ -52,25 +55,32 @@ export interface LogRecord {
   overrideAt: number;
   /** Incremented when a vote below the watermark changes, so that a load that ran in the meantime is repeated. */
   oldVotesVersion: number;
-  /** Its old votes are being read, to be written again. */
+  /** True while the log's old votes are being read for a rewrite. */
   rewriting: boolean;
-  /** Learners have asked for slots below this one. */
+  /** The end of the highest range of slots that a learner has fetched. */
   asked: number;
-  /** What proposers last said was chosen, the latest first. Only in memory: a learner that needs more has the slots finished. */
+  /**
+   * The ranges that proposers last reported as chosen, newest first. They are not persisted: without them, a learner
+   * asks a proposer to finish the slots.
+   */
   chosenAt: readonly ChosenAt[];
-  /** By learner disk. */
+  /** The last report of each learner about this log, by the learner's disk id. */
   readonly holders: Map<string, Pick<Held, 'held' | 'agreed' | 'isStopped'>>;
 }
 
 export function newVotes(): RangeMap<Vote> {
-  // A view of what is left would keep the values that were replaced, which nothing counts.
+  // Copy the remainder of a vote that is cut. A view would keep the removed values in memory, where no limit counts
+  // them.
   return new RangeMap<Vote>((vote, from, to) => ({
     ballot: vote.ballot,
     batch: vote.batch.slice(from, to).detached(),
   }));
 }
 
-/** A log without any record: open for fast voting at ballot zero, like every log before its first Prepare. */
+/**
+ * Creates the state of a log without records. Until its first Prepare, every log is open for fast voting at ballot
+ * zero.
+ */
 export function newLog(name: string): LogRecord {
   return {
     name,
@@ -93,10 +103,16 @@ export function newLog(name: string): LogRecord {
   };
 }
 
-/** One for the leader's own slots, and some for older ones that learners have asked it to finish. */
+/**
+ * Maximum entries in `chosenAt`: one for the leader's own slots, and a few for older slots that learners asked it to
+ * finish.
+ */
 const CHOSEN_AT_MAX = 4;
 
-/** A leader's range grows with each Accept, and takes the place of the one before. */
+/**
+ * Records a range as chosen. A leader's range grows with each Accept, so it replaces the entry with the same first
+ * slot.
+ */
 export function noteChosen(log: LogRecord, chosen: ChosenAt): void {
   log.chosenAt = [chosen, ...log.chosenAt.filter(({ from }) => from !== chosen.from)].slice(0, CHOSEN_AT_MAX);
 }
@@ -107,10 +123,16 @@ interface Range {
   readonly value: Vote;
 }
 
-/** Each vote for a learner repeats the name of its log, and takes up to 400 bytes beside its values. A page must fit into one message. */
+/**
+ * Maximum number of votes in a page, which must fit into one message. Each vote for a learner repeats the name of its
+ * log, and takes up to 400 bytes in addition to its values.
+ */
 export const PAGE_VOTES_MAX = 5_000;
 
-/** The first ranges whose values fit into so many bytes, one at least and `PAGE_VOTES_MAX` at most, and where the next one begins if there are more. */
+/**
+ * Returns the leading ranges whose values fit into `bytesMax`: at least one, and at most `PAGE_VOTES_MAX`. `until` is
+ * the first slot of the next range, if any is left.
+ */
 export function firstPage(
   ranges: readonly Range[],
   bytesMax: number,
@@ -122,27 +144,34 @@ export function firstPage(
   return end < 0 ? { ranges, until: undefined } : { ranges: ranges.slice(0, end), until: ranges[end]?.from };
 }
 
-/** R17: whether some of the log is inherited, and not all. No other log is closed without a promise. */
+/**
+ * R17: whether the log has been only partly inherited from the previous configuration. Only such a log is closed
+ * without having a promise.
+ */
 export function isPartial({ state, promised }: Pick<LogRecord, 'state' | 'promised'>): boolean {
   return state === 'closed' && sameBallot(promised, BALLOT_ZERO);
 }
 
-/** Takes over what the head of a segment says. The floor and the watermark are for the acceptor to raise. */
+/**
+ * Restores a log from the summary record at the head of a journal segment. The caller raises the floor and the
+ * watermark.
+ */
 export function restoreHead(log: LogRecord, record: Extract<AcceptorRecord, { kind: 'log' }>): void {
   log.promised = record.promised;
   log.state = record.state;
   log.openFrom = record.openFrom;
-  // A head also counts votes that are still queued, and a crash may lose those. The votes that it did not lose follow the head.
+  // The summary's `highest` includes votes that were still queued, and a crash may have lost those. So trust it only
+  // below the watermark; the queued votes that survived are replayed after the summary.
   log.highest = Math.max(log.highest, Math.min(record.highest, record.watermark - 1));
   if (record.voted !== undefined) log.voted = maxBallot(log.voted, record.voted);
 }
 
-/** The progress of a log, for learners. */
+/** Builds the message that reports the extent of a log to a learner. */
 export function headOf(log: LogRecord): ToLearner {
   return { kind: 'head', log: log.name, highest: log.highest, watermark: log.watermark, floor: log.floor };
 }
 
-/** Raises the promise of the log. Fast voting ends with the promise that it was opened at. */
+/** Raises the promise of the log, which ends any fast voting at the previous ballot. */
 export function raisePromise(log: LogRecord, ballot: Ballot, lead: boolean): void {
   log.promised = ballot;
   log.state = lead ? 'led' : 'closed';
@@ -151,36 +180,43 @@ export function raisePromise(log: LogRecord, ballot: Ballot, lead: boolean): voi
 }
 
 /**
- * Whether a proposer other than the asker leads the log, as far as is known here. Where there is a vote above the promise, a quorum has
- * promised that ballot, and the leader was deposed, even if it is alive.
+ * Whether this acceptor believes that a proposer other than `asker` leads the log. A vote above the promise shows that
+ * a quorum has promised a higher ballot, so the promised leader was deposed, even if it is still alive.
  */
 export function isLedByOther(log: LogRecord, asker: Owner): boolean {
   return log.state === 'led' && !ownedBy(log.promised, asker) && compareBallots(log.voted, log.promised) <= 0;
 }
 
-/** Whether the log is open for fast voting at the promised ballot from this slot on. */
+/** Opens the log for fast voting at the promised ballot, from slot `from` on. */
 export function openFastVoting(log: LogRecord, from: number): void {
   log.state = 'open';
   log.openFrom = from;
 }
 
 /**
- * The ballot that a reject names: the greatest one promised or voted here. A slot that was recovered at the successor of the open fast
- * ballot leaves the other slots open, and the refused proposer continues there. Therefore it is told the fast ballot, not the successor.
+ * Returns the ballot to report in a rejection: the greatest one promised or voted in this log. The exception is a vote
+ * that recovered one slot at the successor of the open fast ballot. The other slots are still open, so the fast ballot
+ * is reported, and the rejected proposer continues there.
  */
 export function blockingBallot({ promised, voted, openFrom }: LogRecord): Ballot {
   return openFrom !== undefined && sameBallot(voted, successor(promised)) ? promised : maxBallot(promised, voted);
 }
 
-/** A vote at a fast ballot identifies its value; at a classic ballot, the ballot and the slot do (R9). */
+/**
+ * R9: a vote at a fast ballot must identify its value. At a classic ballot, the ballot and the slot already determine
+ * it.
+ */
 function identityAt(ballot: Ballot, batch: Batch): { readonly identity?: string } {
   return isFast(ballot) ? { identity: identityOfOne(batch) } : {};
 }
 
-/** Why an Accept at a fast ballot gets no vote although nothing higher is promised; undefined if it may get one. */
+/**
+ * Checks the extra conditions for an Accept at a fast ballot. Returns the reason to reject it, or undefined if it
+ * passes.
+ */
 export function notFast(log: LogRecord, { ballot, first, batch, watermark }: Accept): RejectReason | undefined {
   assert(batch.count === 1, 'R9', () => `${log.name}: ${batch.count} values at a fast ballot`);
-  // No one opens ballot zero. It is open in every log that was never prepared.
+  // Ballot zero needs no Any message: it is open in every log that was never prepared.
   const isOpen = ballot.round === 0 || (log.openFrom !== undefined && sameBallot(ballot, log.promised));
   if (!isOpen || first < (log.openFrom ?? 0)) return 'not-open';
   return first > Math.max(log.highest, log.watermark, watermark) + LIMITS.fastSlotsAheadMax ? 'ahead' : undefined;
@@ -194,8 +230,9 @@ export function acceptedAt(log: LogRecord, ballot: Ballot, first: number, batch:
 }
 
 /**
- * The watermark once a proposer has told one. It counts up to the last vote here, or to `voted`, the end of what is being voted for: a log
- * that is partly inherited must not seem to reach further than it does. A lower watermark is always safe: leaders propose again what they find.
+ * Returns the log's watermark after a proposer has reported one. The result is capped at the end of this acceptor's
+ * votes, or at `voted`, the end of the vote being cast: a partly inherited log must not seem longer than it is. A lower
+ * watermark is always safe, because leaders propose again what they find above it.
  */
 export function watermarkAfter(log: LogRecord, reported: number, voted: number): number {
   return Math.max(log.watermark, Math.min(reported, Math.max(log.highest + 1, voted)));
@@ -203,11 +240,11 @@ export function watermarkAfter(log: LogRecord, reported: number, voted: number):
 
 export function raiseWatermark(log: LogRecord, reported: number): void {
   log.watermark = watermarkAfter(log, reported, 0);
-  // Chosen values are read from the journal by the few members that still need them.
+  // Drop chosen values from memory. The few members that still need them are served from the journal.
   log.votes.dropBelow(log.watermark);
 }
 
-/** A vote as learners hear of it. */
+/** Converts a vote to the message that learners receive. */
 export function votesOf(vote: Omit<AcceptorRecord & { kind: 'vote' }, 'kind'>, withValues: boolean): Votes {
   const { log, ballot, first, batch, watermark } = vote;
   const values = withValues ? batch : undefined;
@@ -232,7 +269,7 @@ export interface AcceptorLogStatus {
   readonly highest: number;
   readonly watermark: number;
   readonly floor: number;
-  /** Ranges of votes held in memory. */
+  /** The number of vote ranges in memory. */
   readonly inMemory: number;
   readonly holders: readonly {
     readonly disk: string;

@@ -7,24 +7,31 @@ import type { AcceptorState } from './state.ts';
 import { valueBytesOf, type AcceptorEvent } from './types.ts';
 import type { Piece, Weight } from './vote-index.ts';
 
-/** Votes that were read from the journal: all votes of [from, to), and nothing beyond. For a rewrite, only those in the oldest pieces. */
+/**
+ * The votes of [from, to) as read from the journal. For a rewrite, only the votes in the oldest pieces are included.
+ */
 export interface Loaded {
-  /** For an Accept: so many of its slots below `from` have its vote already. None of these slots stands in its way. */
+  /**
+   * For an Accept that is checked in parts: the number of its slots below `from` that already have this same vote. No
+   * slot below `from` conflicts with the Accept.
+   */
   readonly again?: number | undefined;
-  /** For a rewrite: the pieces that begin below this position were read. */
+  /** For a rewrite: the pieces that begin below this journal position were read. */
   readonly below?: number | undefined;
   readonly from: number;
   readonly to: number;
   readonly votes: RangeMap<Vote>;
 }
 
-/** Stands for a load that was given up. The event is handled without old votes, and its answer ends before the first of them. */
+/**
+ * The result of an abandoned load. The event is handled without old votes, and its reply ends before the first of them.
+ */
 const UNREAD: Loaded = { from: 0, to: 0, votes: newVotes() };
 
-/** What a vote that was read takes of the memory beside its values. */
+/** Estimated memory of one loaded vote, excluding its values. */
 const VOTE_BYTES = 256;
 
-/** Work that waits for old votes. */
+/** An event that waits for old votes to be read from the journal. */
 interface PendingLoad extends Omit<Loaded, 'votes'> {
   readonly log: string;
   readonly version: number;
@@ -43,8 +50,9 @@ export class OldVotes {
   }
 
   /**
-   * The votes of [from, to), up to the end of what was read so far. Ranges after the first `PAGE_VOTES_MAX` + 1 may be missing. Returns
-   * undefined if votes must first be read from the journal: then the event is handled again when they are there.
+   * Returns the votes of [from, to), or only up to `end` if no more has been read. Ranges after the first
+   * `PAGE_VOTES_MAX` + 1 may be missing. Returns undefined if votes must first be read from the journal; the event is
+   * then handled again after the read.
    */
   votesFor(
     event: AcceptorEvent,
@@ -60,25 +68,28 @@ export class OldVotes {
       this.load(event, log, { from, to });
       return undefined;
     }
-    // The loaded votes end where the load was asked to end, even if the watermark and the floor have moved since. Slots above are neither
-    // here nor in memory, so the reply ends there and says so.
+    // The watermark may have risen since the load was requested. The slots between the end of the load and the new
+    // watermark are then neither loaded nor in memory, so the result ends before them.
     const end = Math.min(loaded.to, old);
     const ranges = loaded.votes.within(from, end, most);
     return end < old ? { ranges, end } : { ranges: [...ranges, ...log.votes.within(old, to, most)], end: to };
   }
 
-  /** Asks for the first votes of [from, to) in the journal. The event is handled again when they are there. */
+  /** Requests the first part of the votes of [from, to) from the journal. The event is handled again after the read. */
   load(event: AcceptorEvent, log: LogRecord, { from, to, again }: Omit<Loaded, 'votes' | 'below'>): void {
     const end = log.index.loadEnd(from, Math.min(to, log.watermark), event.kind === 'hand-over');
     const load = { log: log.name, from, to: end, again, version: log.oldVotesVersion, event };
     this.#ask(load, log.index.find(from, end));
   }
 
-  /** Appends old votes again. They are the same votes: the state of the log does not change, and nothing is sent. */
+  /**
+   * Copies old votes to the end of the journal, so that the segments that held them can be deleted. The state of the
+   * log does not change, and no message is sent.
+   */
   rewrite(event: AcceptorEvent & { kind: 'rewrite' }, loaded: Loaded | undefined): void {
     const [log, out] = [this.#state.logs.get(event.log), this.#out];
     if (log === undefined || (log.rewriting && loaded === undefined)) return;
-    // The pieces to be moved must not change while they are read.
+    // Add no new votes to the pieces that are about to be copied: they must not change during the read.
     if (loaded === undefined) log.index.closeBelow(event.below);
     const votes = this.#oldest(event, log, loaded);
     log.rewriting = votes === undefined;
@@ -89,14 +100,15 @@ export class OldVotes {
       const vote = { kind: 'vote', log: log.name, first, watermark: log.watermark, ...value } as const;
       this.#state.locate(log, vote, out.persist(vote));
     }
-    // Only a load leads to the next one. The rest waits until the journal asks again, as it does if that is nearly full.
+    // Continue with the next load only if all the loaded pieces were copied. Otherwise stop until the next `rewrite`
+    // event, which comes when the journal is nearly full.
     const goesOn = loaded?.below !== undefined && (log.index.oldest ?? 0) >= loaded.below;
     if (goesOn && (log.index.oldest ?? Infinity) < event.below) this.rewrite(event, undefined);
   }
 
   /**
-   * The votes that the oldest pieces of a rewrite are still needed for. Returns undefined if they must first be read, as `votesFor` does.
-   * The pieces must be closed.
+   * Returns the votes in the oldest pieces that are still needed, or undefined if they must first be read from the
+   * journal. The caller must have closed those pieces to new votes.
    */
   #oldest(
     event: AcceptorEvent & { kind: 'rewrite' },
@@ -112,7 +124,8 @@ export class OldVotes {
     const [votes, below] = [loaded?.votes ?? log.votes, loaded?.below ?? event.below];
     const ranges: Range<Vote>[] = [];
     for (const vote of votes) {
-      // R10: a slot that has a later vote, also one given during the load, is in another piece by now.
+      // R10: skip slots whose latest vote is in a newer piece, including votes cast during the read. Copying the old
+      // vote would undo the newer one.
       for (const { from, to } of log.index.runsBelow(below, vote.from, vote.to)) ranges.push(...votes.within(from, to));
     }
     return ranges;
@@ -127,7 +140,10 @@ export class OldVotes {
     this.#out.push({ kind: 'load', id, log, from, to, pieces, bytes, waitingBytes: valueBytesOf(event), sender });
   }
 
-  /** The event that waited for these votes, and what has been read for it; undefined if none waits. `trimmedBelow`: the journal may have dropped what is below. */
+  /**
+   * Returns the event that waited for this load, together with the votes that were read, or undefined if there is no
+   * event to handle again. The journal may have deleted the records below position `trimmedBelow`.
+   */
   onLoaded(
     id: number,
     votes: readonly VoteRange[] | undefined,
@@ -138,11 +154,13 @@ export class OldVotes {
     this.#loads.delete(id);
     const { event, from, to, below, again } = load;
     const version = this.#state.logs.get(load.log)?.oldVotesVersion;
-    // R10: the log was ended, or its old votes have left their place, and the read may have found nothing there.
+    // R10: if the log was ended or the pieces were trimmed during the read, the result may lack votes and must not be
+    // used.
     const isGone = version === undefined || load.position < trimmedBelow;
-    // A rewrite skips votes that have changed instead.
+    // A stale load is repeated, except for a rewrite, which skips the votes that have changed.
     const isStale = (isGone || version !== load.version) && event.kind !== 'rewrite';
-    // For proposers and new members it is a lost message. A fetch and a rewrite must end, because each keeps others from beginning.
+    // The load was abandoned. A proposer's or new member's request is dropped like a lost message. A fetch or a rewrite
+    // must still complete, because it blocks the next one.
     if (votes === undefined)
       return event.kind === 'learner' || event.kind === 'rewrite' ? { event, loaded: UNREAD } : undefined;
     if (isStale) return { event, loaded: { from: 0, to: 0, votes: newVotes() } };
@@ -153,7 +171,10 @@ export class OldVotes {
   }
 }
 
-/** The values of an Accept are a view of its frame, which can be far larger than they are. */
+/**
+ * Detaches the values of an Accept from their network frame, which can be far larger and would stay in memory while the
+ * event waits.
+ */
 function withoutFrame(event: AcceptorEvent): AcceptorEvent {
   if (event.kind !== 'proposer' || event.message.kind !== 'accept') return event;
   return { ...event, message: { ...event.message, batch: event.message.batch.detached() } };

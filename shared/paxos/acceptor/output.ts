@@ -1,4 +1,4 @@
-/** The effects of one step of an acceptor. */
+/** Collects the effects of one step of an acceptor, and tracks how much journal space they use. */
 import { BALLOT_ZERO } from '../ballot.ts';
 import type {
   Accept,
@@ -14,9 +14,9 @@ import type { Note } from '../notes.ts';
 import { blockingBallot, type LogRecord } from './log.ts';
 import type { AcceptorEffect } from './types.ts';
 
-/** Maximum size of a journal record beyond its values. */
+/** Upper bound on the bytes of a journal record, excluding its values. */
 export const RECORD_BYTES = 1024;
-/** The last bytes of a journal are for the records that free it. */
+/** Journal bytes that are reserved for the records needed to trim it, so that a full journal can still be freed. */
 export const TRIM_RESERVE = 8 * RECORD_BYTES;
 
 type Request = Pick<Prepare | Accept | Any, 'kind' | 'log' | 'ballot'> & { readonly first?: number };
@@ -31,23 +31,28 @@ export class Output {
     this.position = position;
   }
 
-  /** `room`: the bytes that the journal takes in this step. */
+  /** Starts a step. `room` is the number of bytes that the journal can still take. */
   begin(room: number): void {
     this.effects = [];
     this.#room = room;
   }
 
-  /** Whether a record with so many bytes of values may be persisted. */
+  /** Whether the journal has room for a record whose values take `bytes`, without using the trim reserve. */
   fits(bytes = 0): boolean {
     return bytes + RECORD_BYTES + TRIM_RESERVE <= this.#room;
   }
 
-  /** The same for a record without values that helps to free the journal. */
+  /**
+   * Whether the journal has room for a record that trimming needs. Such a record has no values, and may use the
+   * reserve.
+   */
   get fitsTrimming(): boolean {
     return RECORD_BYTES <= this.#room;
   }
 
-  /** Returns the position of the record. No later effect leaves before it is durable (R3). */
+  /**
+   * Emits a journal record and returns its position. R3: the node sends no later message until the record is durable.
+   */
   persist(record: AcceptorRecord): number {
     this.#room -= RECORD_BYTES + (record.kind === 'vote' ? record.batch.bytes.length : 0);
     this.effects.push({ kind: 'persist', record });
@@ -70,7 +75,7 @@ export class Output {
     this.push({ kind: 'note', note });
   }
 
-  /** `voted`: the value that came first at a fast ballot. */
+  /** Emits a rejection. For a conflict at a fast ballot, `voted` is the value that this acceptor has voted for. */
   reject(to: string, asked: Request, reason: RejectReason, log?: LogRecord, voted?: Uint8Array): void {
     const promised = log === undefined ? BALLOT_ZERO : blockingBallot(log);
     this.reply(to, {

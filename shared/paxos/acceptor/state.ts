@@ -1,4 +1,4 @@
-/** What an acceptor knows, and how that is rebuilt from the records of its journal. */
+/** The state of an acceptor, and how it is rebuilt from the records of the journal. */
 import { assert, assertNever } from '../../base/assert.ts';
 import { RESERVED_LOG_PREFIX } from '../../base/limits.ts';
 import { tombstoneOf, tombstonePages } from '../../base/tombstone.ts';
@@ -13,21 +13,21 @@ type VoteRecord = AcceptorRecord & { kind: 'vote' };
 
 export class AcceptorState {
   readonly #logs = new Map<string, LogRecord>();
-  /** Of the logs that were ended. They are never logs again. */
+  /** The hashed names of ended logs (`tombstoneOf`). These names can never be used again. */
   readonly tombstones = new Set<string>();
-  /** The disk of each learner that may hold trimmed values. */
+  /** The disk id of each learner that may hold trimmed values, by learner id. */
   readonly learnerDisks = new Map<number, string>();
   /** Which learners must hold a slot before its votes are dropped. The role sets a rule that follows its list of members. */
   holderRule = (): HolderRule => ANY_TWO_DISKS;
   /** Sums over all logs. */
   readonly totals = {
-    /** Logs with the reserved prefix. */
+    /** The number of Synod's internal logs, whose names have the reserved prefix. */
     own: 0,
-    /** Logs that are still to be inherited (R17). */
+    /** The number of logs that have yet to be inherited from the previous configuration (R17). */
     coming: 0,
-    /** Bytes of all votes in the journal, as far as this start knows them. */
+    /** The bytes of values of all votes that this process has restored from the journal or written to it. */
     written: 0,
-    /** The weight of the votes that are still needed. */
+    /** The estimated journal bytes of the votes that are still needed. */
     liveWeight: 0,
   };
 
@@ -35,12 +35,12 @@ export class AcceptorState {
     return this.#logs;
   }
 
-  /** With those that are still to be inherited. */
+  /** The number of logs, including those that have yet to be inherited. */
   get logCount(): number {
     return this.#logs.size + this.totals.coming;
   }
 
-  /** The learners that have connected, in any start or configuration. */
+  /** All learners that have ever connected, also before a restart or in an earlier configuration. */
   get learners(): RecordedLearner[] {
     return Array.from(this.learnerDisks, ([learner, disk]) => ({ learner, disk }));
   }
@@ -50,7 +50,7 @@ export class AcceptorState {
     return undefined;
   }
 
-  /** Those of these learners that have reported to hold all slots of a log below its floor. */
+  /** Returns those of `learners` that have reported holding every slot below the log's floor. */
   holdersOfTrimmed({ floor, holders }: LogRecord, learners: readonly number[]): number[] {
     return learners.filter((learner) => (holders.get(this.learnerDisks.get(learner) ?? '')?.held ?? 0) >= floor);
   }
@@ -59,7 +59,10 @@ export class AcceptorState {
     return !this.#logs.has(name) && this.tombstones.size > 0 && this.tombstones.has(tombstoneOf(name));
   }
 
-  /** Whether nothing more is to be inherited in this log: it was inherited, or begun or ended in this configuration. */
+  /**
+   * Whether the log needs no more state transfer: it was fully inherited, or was created or ended in this
+   * configuration.
+   */
   isWhole(name: string): boolean {
     const log = this.#logs.get(name);
     return log === undefined ? this.isEnded(name) : !isPartial(log);
@@ -72,7 +75,7 @@ export class AcceptorState {
     }
   }
 
-  /** Keeps a log, which may be new. */
+  /** Adds the log to the state if it is new, and returns it. */
   keep(log: LogRecord): LogRecord {
     if (this.#logs.has(log.name)) return log;
     this.#logs.set(log.name, log);
@@ -92,15 +95,17 @@ export class AcceptorState {
     this.locate(log, vote, position);
     if (first < log.watermark) log.oldVotesVersion++;
     const from = Math.max(first, log.watermark);
-    // The last vote of an idle log may stay for good, and its frame has the values of other logs, too.
+    // Detach the values from their network frame, which also holds values of other logs: the last vote of an idle log
+    // may stay in memory indefinitely.
     if (from < end) log.votes.set(from, end, { ballot, batch: batch.slice(from - first, batch.count).detached() });
     log.highest = Math.max(log.highest, end - 1);
     log.voted = maxBallot(log.voted, ballot);
-    // R17: it votes in a partial log only if nothing was chosen there before. What comes late must not replace the vote.
+    // R17: an acceptor votes in a partly inherited log only if nothing was chosen there before. Mark the log as whole,
+    // so that inherited records that arrive late cannot replace this vote.
     if (isPartial(log) && !isInherited(ballot)) log.state = 'open';
   }
 
-  /** From now on the vote is found at this position of the journal. */
+  /** Records in the log's index that the vote is at this journal position. */
   locate({ index }: LogRecord, { first, batch }: VoteRecord, position: number): void {
     const before = index.weight;
     index.add(position, first, first + batch.count, batch.bytes.length, this.totals.written);
@@ -108,10 +113,11 @@ export class AcceptorState {
     this.totals.liveWeight += index.weight - before;
   }
 
-  /** The votes below the floor are no longer needed, in memory or in the journal. */
+  /** Raises the floor, and forgets the votes below it, both in memory and in the journal index. */
   setFloor(log: LogRecord, floor: number): void {
     log.floor = Math.max(log.floor, floor);
-    // At a start, those votes may be gone already, and the head of a segment counts only those below its watermark.
+    // After a restart, the votes below the floor may already be deleted, and a segment's head restores `highest` only
+    // up to its watermark. So derive `highest` from the floor, too.
     log.highest = Math.max(log.highest, log.floor - 1);
     raiseWatermark(log, log.floor);
     const before = log.index.weight;
@@ -123,7 +129,7 @@ export class AcceptorState {
     this.learnerDisks.set(learner, disk);
   }
 
-  /** `position` is undefined for the records at the head of the journal's oldest segment. */
+  /** Replays one journal record. `position` is undefined for the records at the head of the oldest segment. */
   restore(record: AcceptorRecord, position: number | undefined): void {
     if (record.kind === 'learner') return this.recordLearner(record);
     // Only releases up to 0.3.0 write this record.
@@ -133,7 +139,8 @@ export class AcceptorState {
       for (const tombstone of record.tombstones) this.tombstones.add(tombstone);
       return;
     }
-    // The head of a segment may be newer than records that follow it.
+    // A segment's head can be newer than the records after it, so a record may belong to a log that is already known to
+    // be ended.
     if (this.isEnded(record.log)) return;
     const log = this.#logs.get(record.log) ?? this.keep(newLog(record.log));
     switch (record.kind) {

@@ -1,4 +1,7 @@
-/** An acceptor drops votes once enough learner disks hold them (R10), and whole logs once enough say that they were ended. */
+/**
+ * Trimming (R10): an acceptor drops votes once enough learners hold them on disk, and drops a whole log once enough
+ * learners report that it was ended.
+ */
 import type { Held } from '../messages.ts';
 import { countMissing, counts, findHeldSlot, ruleOfLog } from './holders.ts';
 import type { HolderRule } from './holders.ts';
@@ -8,16 +11,19 @@ import type { AcceptorState } from './state.ts';
 import type { AcceptorOptions, JoinedLearner } from './types.ts';
 
 export class Trimming {
-  /** The journal may have dropped what is below this position. */
+  /** The journal may have deleted the records below this position. */
   trimmedBelow = 0;
   readonly #state: AcceptorState;
   readonly #out: Output;
   readonly #options: AcceptorOptions;
-  /** The logs whose floors may rise. */
+  /** The logs whose floors must be computed again at the next tick. */
   readonly #dirty = new Set<string>();
-  /** The learners of which the journal does not know yet. */
+  /** The learners whose disk ids have not been written to the journal yet. */
   readonly #unwritten = new Set<number>();
-  /** By log: the disks that say that it was ended, each with its stream, until there are enough of them. */
+  /**
+   * For each log, the learner disks that have reported it ended, each with its stream. An entry stays until there are
+   * enough reports.
+   */
   readonly #ending = new Map<string, Map<string, string>>();
   #trimAt = 0;
   /** The rule with which floors were last computed, as JSON. */
@@ -29,7 +35,10 @@ export class Trimming {
     this.#options = options;
   }
 
-  /** Its disk counts again, and its disk before does not. It tells anew what it holds: an older copy may hold less. */
+  /**
+   * Handles a learner that connects. Its earlier reports are discarded, from this disk and from its previous one: the
+   * learner may have restarted from an older copy that holds less, and it will report again.
+   */
   onJoined({ disk, learner }: JoinedLearner): void {
     const before = learner === undefined ? disk : this.#state.learnerDisks.get(learner);
     for (const each of new Set([disk, before ?? disk])) this.#dropReports(each);
@@ -47,8 +56,9 @@ export class Trimming {
   }
 
   /**
-   * It takes as many disks as for any other votes, so no single learner, such as one of a copy of this cluster, can remove
-   * data. Returns the log if it is dropped now.
+   * Handles a learner's report that a log was ended. Dropping the log needs as many learners as trimming does, so that
+   * no single learner, such as one from a copy of this cluster, can delete data. Returns the log if this report causes
+   * it to be dropped.
    */
   onEnded(from: string, disk: string, name: string): LogRecord | undefined {
     const [state, out] = [this.#state, this.#out];
@@ -57,9 +67,10 @@ export class Trimming {
       return undefined;
     }
     const log = state.logs.get(name);
-    // This learner reports no slots of the log any more, and lacks none. Otherwise the log would keep lost learners on the list for ever.
+    // Count this learner as holding the whole log, since it will send no more reports about it. Otherwise the log would
+    // forever prevent lost learners from being removed from the member list.
     log?.holders.set(disk, { held: log.highest + 1, agreed: 0 });
-    // Learners say it again until they have an answer.
+    // Ignore the report if the journal is full. Learners repeat it until they get a reply.
     if (!out.fitsTrimming) return undefined;
     const disks = this.#ending.get(name) ?? new Map<string, string>();
     this.#ending.set(name, disks.set(disk, from));
@@ -80,7 +91,7 @@ export class Trimming {
   tick(now: number): void {
     if (now - this.#trimAt < this.#options.trimMs) return;
     this.#trimAt = now;
-    // R10: before the floors that rise on their word.
+    // R10: persist which learners exist before any floor that rises because of their reports.
     this.#writeLearners();
     const rule = this.#state.holderRule();
     if (JSON.stringify(rule) !== this.#lastRule) this.#onNewRule(rule);
@@ -99,9 +110,10 @@ export class Trimming {
 
   #onNewRule(rule: HolderRule): void {
     this.#lastRule = JSON.stringify(rule);
-    // The id of a removed learner may be given to a new one, for which the old disk must not speak.
+    // Discard the reports of removed learners: their ids may be reused, and an old disk must not count for the new
+    // learner.
     for (const { learner, disk } of this.#state.learners) if (!counts(rule, learner)) this.#dropReports(disk);
-    // The reports that are already here may be enough now, and an idle log gets no new ones.
+    // Check every log again: existing reports may satisfy the new rule, and an idle log gets no new ones.
     for (const name of this.#state.logs.keys()) this.#dirty.add(name);
   }
 

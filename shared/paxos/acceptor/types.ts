@@ -17,26 +17,32 @@ import type { LogRecord } from './log.ts';
 import type { AcceptorState } from './state.ts';
 import type { Piece } from './vote-index.ts';
 
-/** What the acceptor asks before it writes. Any answer is safe: a refusal is like a lost message. */
+/**
+ * The space limits that the acceptor checks before it writes. They cannot affect safety, because a refusal has the same
+ * effect as a lost message.
+ */
 export interface Space {
-  /** The bytes that the journal still takes. */
+  /** The number of bytes that the journal can still take. */
   readonly room: number;
-  /** Why a log that is not here may not begin; undefined if it may. */
+  /** Returns why a new log with this name may not be created, or undefined if it may. */
   whyNoLog(name: string, state: AcceptorState): 'logs' | 'space' | undefined;
-  /** Whether the log gets a vote from this slot on that reaches beyond its last one. */
+  /** Whether the log may get a vote that begins at `slot` and extends beyond the log's highest voted slot. */
   mayGrow(log: LogRecord, slot: number, state: AcceptorState): boolean;
-  /** The bytes of `room` that are not for this log. */
+  /** Returns the bytes of `room` that this log may not use. */
   reservedFrom(log: LogRecord): number;
 }
 
 export interface AcceptorOptions {
-  /** A Prepare is refused if the leader of the log was heard from within this time. Milliseconds. */
+  /**
+   * The grace period, in milliseconds. Another proposer's Prepare is refused if the log's leader has sent a message
+   * within this time.
+   */
   readonly graceMs: number;
-  /** An override of the grace period is honoured once per log and this time. Milliseconds. */
+  /** Minimum milliseconds between two Prepares for one log that override the grace period. */
   readonly overrideMs: number;
-  /** Minimum time between two moves of floors and trims of the journal. Milliseconds. */
+  /** Minimum milliseconds between two rounds of raising floors and trimming the journal. */
   readonly trimMs: number;
-  /** Limit for the bytes of votes in one reply; a single batch always fits. */
+  /** Maximum bytes of values in one reply. A single batch is always sent, whatever its size. */
   readonly pageBytes: number;
   readonly space: Space;
 }
@@ -52,7 +58,7 @@ export const ACCEPTOR_DEFAULTS: AcceptorOptions = {
 /** A learner that has connected. */
 export interface JoinedLearner {
   readonly disk: string;
-  /** Its number. Without one, its disk is not recorded. */
+  /** The learner's id. If it is absent, the disk is not recorded in the journal. */
   readonly learner?: number | undefined;
 }
 
@@ -63,27 +69,33 @@ export type AcceptorEvent =
   | { readonly kind: 'learner'; readonly from: string; readonly disk: string; readonly message: LearnerToAcceptor }
   | ({ readonly kind: 'learner-joined'; readonly from: string } & JoinedLearner)
   | { readonly kind: 'question'; readonly from: string; readonly message: TipQuestion }
-  /** Without votes: the load has waited too long, and nothing was read (R14). */
+  /** The result of a `load` effect. `votes` is undefined if the load waited too long and was abandoned (R14). */
   | { readonly kind: 'loaded'; readonly id: number; readonly votes: readonly VoteRange[] | undefined }
   /**
-   * Writes those votes of a log again whose pieces begin below this position, so that the journal can drop their old place.
-   * Unless all of them fit, `reserve` bytes stay free.
+   * Copies a log's votes from the pieces that begin below position `below` to the end of the journal, so that old
+   * segments can be deleted. If not all of the votes fit, copying stops while `reserve` bytes are still free.
    */
   | { readonly kind: 'rewrite'; readonly log: string; readonly below: number; readonly reserve: number }
-  /** R17: the configuration has a successor. From now on nothing is promised, voted for, trimmed or read. */
+  /**
+   * R17: a successor of the configuration was chosen. The acceptor stops promising, voting, trimming and answering
+   * reads.
+   */
   | { readonly kind: 'close' }
-  /** R17: reports the votes of a log from a slot on, for a member of the next configuration. */
+  /** R17: a member of the next configuration requests the votes of a log from `slot` on. */
   | { readonly kind: 'hand-over'; readonly from: string; readonly log: string; readonly slot: number }
-  /** R17: stores records from `inheritance.ts`. `learners`: the streams that are told of the logs that are whole then. */
+  /**
+   * R17: stores records inherited from the previous configuration. `learners` are the learner streams to notify of each
+   * log that becomes whole.
+   */
   | {
       readonly kind: 'inherit';
       readonly from: string;
       readonly records: readonly AcceptorRecord[];
-      /** Logs that are still to be inherited. They count towards the limit of logs. */
+      /** The number of logs that have yet to be inherited. They count towards the limit on logs. */
       readonly coming?: number;
       readonly learners: readonly string[];
     }
-  /** R18: no floor rises for so long, because learners are about to leave the list. */
+  /** R18: no floor may rise for `ms` milliseconds, because learners are about to be removed from the member list. */
   | { readonly kind: 'pause-trimming'; readonly ms: number }
   | { readonly kind: 'tick' };
 
@@ -92,9 +104,9 @@ export type AcceptorEffect =
   | { readonly kind: 'reply'; readonly to: string; readonly message: FromAcceptor }
   | { readonly kind: 'reply-learner'; readonly to: string; readonly message: ToLearner | Ended }
   | { readonly kind: 'reply-tip'; readonly to: string; readonly message: Tip }
-  /** False: the journal has no room for the records, and none is stored. */
+  /** The reply to `inherit`. `isStored` is false if the journal had no room, in which case no record was stored. */
   | { readonly kind: 'reply-inherit'; readonly to: string; readonly isStored: boolean }
-  /** A vote, for all learners that follow. */
+  /** Send a vote to all learners that follow the log. */
   | { readonly kind: 'publish'; readonly votes: Votes; readonly awaitedBy?: number | undefined }
   /** Read the votes of `log` in [from, to) from these pieces of the journal. The last record of a slot is its vote. */
   | {
@@ -103,20 +115,23 @@ export type AcceptorEffect =
       readonly log: string;
       readonly from: number;
       readonly to: number;
-      /** In the order of the journal. */
+      /** Sorted by journal position. */
       readonly pieces: readonly Piece[];
-      /** Of the values in these pieces. */
+      /** The estimated memory that the votes in these pieces take once they are read. */
       readonly bytes: number;
-      /** Of the values of an Accept that waits for them. */
+      /** The bytes of the values in the Accept that waits for this load; 0 for other events. */
       readonly waitingBytes: number;
-      /** The stream or call that asked; `hand-over` for all new members, `rewrite` for the acceptor itself. */
+      /**
+       * The stream or call that caused the load. All new members share the name `hand-over`, and the acceptor itself is
+       * `rewrite`.
+       */
       readonly sender: string;
     }
   /** Journal entries below the position are no longer needed. */
   | { readonly kind: 'trim'; readonly below: number }
   | NoteEffect;
 
-/** What leaves an acceptor. */
+/** The effects that send a message to another member. */
 export type Outgoing = Exclude<AcceptorEffect, { kind: 'persist' | 'load' | 'note' | 'trim' }>;
 
 export function valueBytesOf(event: AcceptorEvent): number {

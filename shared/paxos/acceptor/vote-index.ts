@@ -1,7 +1,8 @@
 /**
- * Finds an acceptor's votes for old slots in the journal. It records which piece of the journal has the latest vote of each run of slots. Votes
- * that come in order make one run for each piece, no matter how many slots that is. In any order, a slot is in one piece only, and a
- * piece is dropped with its last slot: a proposer that votes in the same slots again and again leaves nothing behind.
+ * An index that finds a log's old votes in the journal. A piece is a stretch of journal positions, and the index maps
+ * each run of slots to the piece with its latest vote. Votes that arrive in order need one entry per piece, however
+ * many slots they cover. A slot always belongs to exactly one piece, and a piece is dropped with its last slot, so the
+ * index does not grow when a proposer repeats votes in the same slots.
  */
 import { RangeMap } from '../../base/range-map.ts';
 
@@ -24,23 +25,32 @@ interface OpenPiece {
   slots: number;
   bytes: number;
   records: number;
-  /** Bytes of the whole journal before this piece. */
+  /** The bytes of values, over all logs, that the journal had before this piece. */
   readonly before: number;
 }
 
-/** What a record with a sector of its own takes beside its values. */
+/** The estimated overhead of a record on disk, assuming that it occupies a sector of its own. */
 export const SECTOR_BYTES = 512;
 
 const PIECE_BYTES = 256 * 1024;
 const PIECE_ENTRIES = 2_048;
-/** Maximum distance from its first vote to its last, including the records of other logs: the cost of finding one vote. */
+/**
+ * Maximum bytes between the first and last vote of a piece, including records of other logs. This bounds the cost of
+ * reading one vote.
+ */
 const PIECE_SPAN_BYTES = 1024 * 1024;
 
-/** Number of pieces that one load reads. */
+/** Maximum number of pieces that one load reads. */
 const LOAD_PIECES = 6;
-/** The same for a load that shares its reads with those of other logs, as long as it holds no more bytes. */
+/**
+ * Maximum number of pieces for a load that shares its reads with other logs. It may hold no more bytes than
+ * `LOAD_PIECES` full pieces.
+ */
 const SHARED_LOAD_PIECES = 64;
-/** A load takes no further piece once it has this much: a page holds less, and the rest would be read again for the next. */
+/**
+ * A load takes no further piece once it has this many bytes. A page of a reply holds less, so the rest would only be
+ * read again for the next page.
+ */
 const LOAD_BYTES = 2 * 1024 * 1024;
 
 export class VoteIndex {
@@ -54,8 +64,8 @@ export class VoteIndex {
   #records = 0;
 
   /**
-   * Adds a vote for [first, to) at this position, after `before` bytes of the journal. Positions must increase. It replaces earlier votes for
-   * these slots.
+   * Adds a vote for [first, to), replacing earlier votes for these slots. Positions must increase from call to call.
+   * `before` is the bytes of values written to the journal so far.
    */
   add(position: number, first: number, to: number, bytes: number, before: number): void {
     const from = Math.max(first, this.#floor);
@@ -92,12 +102,18 @@ export class VoteIndex {
     }
   }
 
-  /** The pieces with the votes for [from, to), oldest first. They may also contain earlier votes for these slots: the last one counts. */
+  /**
+   * Returns the pieces with the votes for [from, to), oldest first. They may also contain earlier votes for these
+   * slots; the last vote counts.
+   */
   find(from: number, to: number): (Piece & Weight)[] {
     return [...new Set(this.#runs.within(from, to).map(({ value }) => value))].sort((a, b) => a.first - b.first);
   }
 
-  /** The end of one load of [from, to): enough pieces, but at least one slot. */
+  /**
+   * Returns the slot at which a load of [from, to) must end to stay within the limits of one load. It covers at least
+   * one slot.
+   */
   loadEnd(from: number, to: number, isShared: boolean): number {
     const seen = new Set<OpenPiece>();
     const isTooMany = loadLimit(isShared);
@@ -138,7 +154,7 @@ export class VoteIndex {
     return this.#runs.end ?? 0;
   }
 
-  /** What the journal had before the oldest piece, undefined if there is none. */
+  /** The amount that was written to the journal before the oldest piece, or undefined if there is no piece. */
   get before(): Weight | undefined {
     const [piece] = this.#pieces;
     return piece === undefined ? undefined : { bytes: piece.before, records: piece.first };
@@ -149,7 +165,7 @@ export class VoteIndex {
     return this.#pieces.filter((piece) => piece.first < position);
   }
 
-  /** No further vote goes into a piece that begins below the position. */
+  /** Closes the open piece if it begins below `position`, so that the next vote starts a new piece. */
   closeBelow(position: number): void {
     if (this.#open !== undefined && this.#open.first < position) this.#open = undefined;
   }
@@ -164,7 +180,7 @@ export class VoteIndex {
     return this.#bytes;
   }
 
-  /** About what these votes take of the journal. */
+  /** The estimated bytes that the indexed votes take in the journal, including overhead. */
   get weight(): number {
     return this.#bytes + this.#records * SECTOR_BYTES;
   }
@@ -174,7 +190,10 @@ export class VoteIndex {
   }
 }
 
-/** Call the result for each piece in turn: true means that the load ends before it. It is never true for the first. */
+/**
+ * Returns a predicate to call for each piece in turn. It returns true if the load must end before that piece, which
+ * never applies to the first.
+ */
 function loadLimit(isShared: boolean): (piece: Weight, at: number) => boolean {
   let bytes = 0;
   return (piece, at) => {

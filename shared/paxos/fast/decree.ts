@@ -1,11 +1,11 @@
 /**
- * Fast Paxos for a decree: the value goes straight to all acceptors at ballot zero, which nobody opened and where every
- * log begins. A fast quorum of votes for one value chooses it, in two message delays. As soon as no value can get such
- * a quorum any more, or when too few acceptors answer, a Basic round at a higher ballot finds what may have been
- * chosen, and decides (R8).
+ * Fast Paxos for a decree (a single value in slot 0). The value goes straight to all acceptors at ballot zero, the fast
+ * ballot at which every log starts. A fast quorum of votes for one value chooses it in two message delays. Once no
+ * value can reach such a quorum, or if too few acceptors reply, a Basic Paxos round at a higher ballot finds what may
+ * have been chosen, and decides (R8).
  *
- * Votes at ballot zero are counted as votes and never as promises. Other proposers recover from it as well, and two of
- * them that took the votes of different quorums for promises would choose two values.
+ * Votes at ballot zero are never treated as promises. Any proposer may recover from that ballot, and two proposers that
+ * used the votes of different quorums as promises could choose two values.
  */
 import { Batch } from '../../base/batch.ts';
 import { BALLOT_ZERO, type Ballot } from '../ballot.ts';
@@ -28,18 +28,20 @@ export class FastDecree implements Attempt {
   readonly #entry: Uint8Array;
   readonly #identity: string;
   readonly #votes: FastVotes;
-  /** Acceptors that will not vote at this ballot any more. */
+  /** Bit mask of the acceptors that have refused to vote at ballot zero. */
   #out = 0;
-  /** When the Basic round begins that decides where the fast votes do not; undefined while they may. */
+  /** The time at which the fallback Basic round begins. Undefined while the fast votes may still decide. */
   #recoverAt: number | undefined;
   #round: Round | undefined;
   #path: Path = 'fast';
   result: AttemptResult | undefined;
-  /** The value went out at ballot zero: this attempt never proposes another one. */
+  /** Whether the value was sent at ballot zero. If so, this attempt never proposes a different value. */
   readonly #sentFast: boolean;
   readonly #current: () => Uint8Array;
 
-  /** `current` gives the value of a proposal that still waits. It is used where `entry` never went out. */
+  /**
+   * `current` returns the value of a proposal that is still waiting. The Basic round uses it if `entry` was never sent.
+   */
   constructor(ctx: Context, log: string, entry: Uint8Array, current: () => Uint8Array) {
     this.#ctx = ctx;
     this.#current = current;
@@ -49,7 +51,7 @@ export class FastDecree implements Attempt {
     this.#identity = identityOf(entry);
     this.#votes = new FastVotes(ctx.quorum);
     this.#votes.expect(this.#identity, entry);
-    // Nothing is sent at ballot zero where the connected acceptors are no fast quorum.
+    // Skip ballot zero if the connected acceptors do not form a fast quorum.
     this.#sentFast = this.#isOpen;
     if (!this.#sentFast) {
       this.#recover();
@@ -90,7 +92,7 @@ export class FastDecree implements Attempt {
     if (message.first !== SLOT || message.reason === 'busy') return;
     if (message.reason === 'conflict' && message.voted !== undefined)
       return this.#vote(acceptor, identityOf(message.voted), message.voted);
-    // It promised a higher ballot, or its log or journal takes nothing new.
+    // The acceptor has promised a higher ballot, or has no space for the log or the vote.
     this.#out |= 1 << acceptor;
     this.#count();
   }
@@ -101,7 +103,7 @@ export class FastDecree implements Attempt {
     this.#count();
   }
 
-  /** After every answer: a value is chosen, or one still may be, or the Basic round decides. */
+  /** Checks the votes after each reply: ends if a value is chosen, and falls back to a Basic round if none can be. */
   #count(): void {
     if (this.result !== undefined) return;
     const value = this.#votes.chosen?.[1];
@@ -109,7 +111,7 @@ export class FastDecree implements Attempt {
     else if (!this.#isOpen) this.#recover();
   }
 
-  /** Whether some value can still get a fast quorum: one that has votes, or the own one. */
+  /** Whether this proposer's value, or another one with votes, can still reach a fast quorum. */
   get #isOpen(): boolean {
     return this.#votes.isOpen(this.#out | this.#ctx.down);
   }
@@ -130,7 +132,8 @@ export class FastDecree implements Attempt {
     if (isCollision) note(ctx, { kind: 'collision', log: this.log, slot: SLOT, ballot: BALLOT_ZERO });
     const outcome = isCollision ? 'collision' : this.#out === 0 ? 'timeout' : 'rejected';
     noteVotes(ctx, outcome, { log: this.log, ballot: BALLOT_ZERO, since: this.since });
-    // The proposer whose value has the most votes goes first, so that they do not all recover against one another.
+    // After a collision, the proposer whose value has the most votes recovers first and the others back off, so that
+    // their rounds do not preempt each other.
     this.#recoverAt = isCollision && !this.#isFirst() ? ctx.now + backoffMs(ctx, 1) : ctx.now;
     this.#votes.clear();
     this.#out = 0;
@@ -151,7 +154,7 @@ export class FastDecree implements Attempt {
     this.#round = new Round(this.#ctx, this.log, { kind: 'decree', entry }, SLOT);
   }
 
-  /** Takes over how the Basic round ended, if it did. */
+  /** Takes the result of the Basic round as this attempt's result, once there is one. */
   #endRound(): void {
     const ended = this.#round?.result;
     if (ended === undefined || this.result !== undefined) return;

@@ -1,11 +1,12 @@
 /**
- * A log of many slots at a proposer that has FAST proposals for it, while it is open for fast voting: a value goes
- * straight to all acceptors at the open fast ballot, in the slot that seems to be next. A value that loses its slot
- * goes on to the next one. Where values collide, the proposer that opened the ballot recovers the slot; where nobody
- * opened it (ballot zero), or recovery takes too long, the proposals go to a leader.
+ * Sends a proposer's FAST proposals for one log while the log is open for fast voting. A value goes straight to all
+ * acceptors at the open fast ballot, in the slot that seems to be next. A value that loses its slot is sent again in
+ * the next one. If values collide, the proposer that opened the ballot (the opener) recovers the slot. If there is no
+ * opener (ballot zero), or recovery takes too long, the proposals go to a leader.
  *
- * An answer needs every slot below to be chosen, and the session table up to there (R12). This proposer feeds its copy
- * of the table with each slot that it saw chosen; where it missed one, it asks a learner that applied the slot.
+ * A proposal can be answered only when every lower slot is chosen and the session table covers those slots (R12). This
+ * proposer feeds its copy of the table with each slot that it sees chosen. If it misses a slot, it loads the table from
+ * a learner that has applied that slot.
  */
 import { LIMITS } from '../../base/limits.ts';
 import { Fifo } from '../../base/fifo.ts';
@@ -29,20 +30,21 @@ import { FastVotes, noteVotes } from './votes.ts';
 
 export interface FastPorts {
   /**
-   * Gives proposals to the leader of the log, or has one elected; it finds what was voted. Where another proposer is
-   * opening the log, that one is named. It takes the proposals when it is done: a leader would close the log again.
+   * Passes proposals to the leader of the log, electing one if needed; its phase 1 finds the fast votes. `opener` is
+   * set if another proposer is opening the log. The proposals then go to that proposer, because a new leader would
+   * close the log again.
    */
   readonly toLeader: (proposals: readonly Proposal[], why: FastLeft, opener: number | undefined) => void;
   /**
-   * A value was sent. If this proposer opened the log, its opener has to know: acceptors do not repeat the value to its
-   * sender.
+   * Called for each value that is sent. If this proposer opened the log, its `Opener` needs the value, because
+   * acceptors do not echo a value to its sender.
    */
   readonly onSent: (slot: number, identity: string, value: Uint8Array) => void;
-  /** This proposer is opening the log: nothing is sent until it is open. */
+  /** Whether this proposer is still opening the log. No value is sent until that has finished. */
   readonly isOpening: () => boolean;
 }
 
-/** The one value of this proposer that is under way. */
+/** The value that this proposer has in flight. There is at most one per log. */
 interface Flight {
   readonly proposal: Proposal;
   readonly slot: number;
@@ -50,21 +52,27 @@ interface Flight {
   readonly identity: string;
   readonly since: number;
   readonly votes: FastVotes;
-  /** Acceptors that refused. */
+  /** Bit mask of the acceptors that rejected the value. */
   out: number;
-  /** The greatest ballot that one of them has promised. */
+  /** The greatest ballot that a rejecting acceptor has promised. */
   promised: Ballot;
-  /** The greatest ballot at which one of them is open. */
+  /** The greatest fast ballot at which a rejecting acceptor has the log open. */
   open: Ballot | undefined;
-  /** An acceptor that has the log open at this very ballot voted above it in this slot: the slot is being recovered. */
+  /**
+   * Whether the slot is being recovered: an acceptor that has the log open at this ballot has voted at a higher one in
+   * this slot.
+   */
   isTaken: boolean;
-  /** The highest slot that has a vote at one of them. */
+  /** The highest slot in which a rejecting acceptor has a vote. */
   highest: number;
-  /** Its slot is decided elsewhere, or below something unknown: a learner must say what became of it. */
+  /**
+   * Set while waiting for a learner's session table to show the proposal's outcome: either another proposer decides the
+   * slot, or the values of lower slots are unknown here.
+   */
   resolving: { readonly since: number; askedAt: number; readonly path: Path } | undefined;
 }
 
-/** Collisions are counted over the last WINDOW slots, and judged once there are WINDOW_MIN. */
+/** The collision rate is measured over the last `WINDOW` slots, and acted on once there are at least `WINDOW_MIN`. */
 const WINDOW = 100;
 const WINDOW_MIN = 20;
 
@@ -73,18 +81,18 @@ export class FastLog {
   readonly #ctx: Context;
   readonly #ports: FastPorts;
   readonly #queue = new Fifo<Proposal>();
-  /** Where fast voting is open, as far as is known here, and the slot that seems to be next. */
+  /** The fast ballot at which this proposer believes the log to be open, and the slot that seems to be next. */
   #ballot: Ballot = BALLOT_ZERO;
   #next = 0;
   #watermark = 0;
   #flight: Flight | undefined;
-  /** The session table, complete for all slots below `fed`. */
+  /** The session table, which covers all slots below `#fed`. */
   #admission: Admission | undefined;
   #fed = 0;
-  /** Whether the last slots collided, the latest last. */
+  /** For each recent slot, oldest first, whether it had a collision. */
   readonly #collided: boolean[] = [];
   usedAt: number;
-  /** When the session table was last asked for while there was none. */
+  /** When the missing session table was last requested. */
   #askedAt: number;
 
   constructor(ctx: Context, log: string, ports: FastPorts) {
@@ -100,12 +108,15 @@ export class FastLog {
     return this.#flight !== undefined || this.#queue.length > 0;
   }
 
-  /** Memory of its session table. */
+  /** The approximate memory of the log's session table, in bytes. */
   get tableBytes(): number {
     return this.#admission?.bytes ?? 0;
   }
 
-  /** The next answer then needs a learner, as after a slot that was missed. */
+  /**
+   * Drops the session table to free memory. It must be loaded from a learner again before the next proposal is
+   * answered.
+   */
   forgetTable(): void {
     this.#admission = undefined;
   }
@@ -119,7 +130,8 @@ export class FastLog {
   #pump(): void {
     while (this.#flight === undefined && !this.#ports.isOpening()) {
       const proposal = this.#queue.peek();
-      // A peer's proposal is judged before it is sent. If the session table is not loaded yet, it will be in a moment.
+      // A forwarded proposal is validated against the session table before it is sent, so wait until the table is
+      // loaded.
       if (proposal === undefined || (proposal.via !== undefined && this.#admission === undefined)) return;
       this.#queue.shift();
       if (proposal.done) continue;
@@ -131,7 +143,7 @@ export class FastLog {
     }
   }
 
-  /** This proposer opened the log, so it knows from where on it is free. */
+  /** Called when this proposer has opened the log at `ballot`. The slots from `from` on are free. */
   onOpened(ballot: Ballot, from: number): void {
     this.#ballot = ballot;
     this.#next = Math.max(this.#next, from);
@@ -143,7 +155,7 @@ export class FastLog {
     this.#pump();
   }
 
-  /** The log could not be opened: the proposals that waited for that go to a leader. */
+  /** Called when opening the log has failed. The queued proposals go to a leader. */
   onNotOpened(): void {
     if (this.#flight === undefined && this.#queue.length > 0) this.#fallBackToLeader('led', 'classic');
   }
@@ -181,7 +193,7 @@ export class FastLog {
   onAccepted(acceptor: number, message: Accepted): void {
     if (message.watermark !== undefined) this.#watermark = Math.max(this.#watermark, message.watermark);
     const flight = this.#flightOf(message.ballot, message.first);
-    // Acceptors repeat the votes for other values to the opener. Those count here too.
+    // If this proposer opened the log, acceptors also send it their votes for other proposers' values. Count those too.
     if (flight !== undefined && message.identity !== undefined)
       this.#vote(flight, acceptor, message.identity, message.voted);
   }
@@ -231,26 +243,27 @@ export class FastLog {
     return votes.isOpen(out | this.#ctx.down);
   }
 
-  /** A fast quorum voted for the own value. */
+  /** Handles a fast quorum for this proposer's value. */
   #won(flight: Flight): void {
     this.#recordSlot(false);
     noteVotes(this.#ctx, 'reached', { log: this.log, ballot: flight.ballot, since: flight.since }, flight.slot);
     this.#next = Math.max(this.#next, flight.slot + 1);
-    // R12: the table has every slot below. Otherwise a learner that applied the slot says what became of the proposal.
+    // R12: the answer needs a session table that covers every lower slot. Without one, load it from a learner that has
+    // applied this slot.
     if (this.#admission === undefined || this.#fed !== flight.slot) return this.#resolve(flight, 'fast');
     const { proposal } = flight;
     const verdict = this.#admission.check(proposal.entries.first);
     this.#feed(flight.slot, proposal.entries.first);
-    // R15: it was sent once, to this slot, and has no effect there.
+    // R15: the proposal was sent only once, and is refused in that slot, so it is certain to have had no effect.
     if (verdict.kind === 'refused' && !proposal.retry) proposal.sent = false;
     this.#answer(flight, verdict, 'fast');
   }
 
-  /** A fast quorum voted for the value of another proposer: the own value goes to the next slot. */
+  /** Handles a fast quorum for another proposer's value. This proposer's value is sent again in a later slot. */
   #lost(flight: Flight, value: Uint8Array): void {
     this.#recordSlot(false);
     if (this.#admission !== undefined && this.#fed === flight.slot) this.#feed(flight.slot, value);
-    // Others may be several slots ahead: they are passed over at once, not one by one.
+    // Other proposers may be several slots ahead, so skip all slots that are known to have votes.
     this.#next = Math.max(this.#next, flight.slot + 1, flight.highest + 1);
     this.#retryInNextSlot(flight);
   }
@@ -261,7 +274,7 @@ export class FastLog {
     this.#watermark = Math.max(this.#watermark, this.#fed);
   }
 
-  /** Sends the value again, in the next slot. A second sending is marked as a retry (R12). */
+  /** Sends the value again in the next slot, marked as a retry (R12). */
   #retryInNextSlot({ proposal }: Flight): void {
     proposal.retry = true;
     this.#flight = undefined;
@@ -269,7 +282,7 @@ export class FastLog {
     this.#send(proposal);
   }
 
-  /** No value can get a fast quorum in this slot at this ballot. */
+  /** Decides how to continue when no value can reach a fast quorum in this slot at this ballot. */
   #onNoFastQuorum(flight: Flight): void {
     const voted = flight.votes.voted.length;
     const { promised, open, ballot, slot, isTaken } = flight;
@@ -277,14 +290,15 @@ export class FastLog {
     this.#recordSlot(isCollision);
     if (voted > 1) this.#noteCollision(flight);
     const order = open === undefined ? -1 : compareBallots(open, ballot);
-    // An acceptor that did not hear of the opening, and voted in a recovered slot, names the successor of the open
-    // ballot.
+    // The log counts as open even if one acceptor reports the successor of the open ballot. That acceptor missed the
+    // opening, and then voted in a recovered slot.
     const isOpen = open !== undefined && compareBallots(promised, successor(open)) <= 0;
-    // The opener recovered the slot, maybe with this very value. If it was sent again, it could be chosen twice.
+    // The opener has recovered the slot, possibly with this same value. Look up the outcome first: a value that is sent
+    // again could be chosen twice.
     if (isOpen && order === 0 && isTaken) return this.#resolve(flight, 'recovered');
     if (isOpen && (order > 0 || (order === 0 && this.#watermark > slot))) {
-      // The log was opened at another ballot since, or from a later slot on. What the slots between hold is not known
-      // here.
+      // The log has since been opened at a higher ballot, or from a later slot on. The values of the slots in between
+      // are unknown here, so the session table is out of date.
       this.#ballot = open;
       this.#next = Math.max(flight.highest + 1, this.#watermark);
       this.#fed = -1;
@@ -292,7 +306,7 @@ export class FastLog {
     }
     const path = isCollision ? 'recovered' : 'classic';
     if (this.#tooManyCollided()) return this.#fallBackToLeader('collided', path);
-    // The opener sees the same votes, and recovers the slot.
+    // The opener sees the same collision and recovers the slot, so wait for the outcome.
     if (isCollision && this.#hasOpener(ballot)) return this.#resolve(flight, path);
     const isOpening = !isOpen && isFast(promised) && compareBallots(promised, ballot) > 0;
     const why = isCollision ? 'collided' : flight.out === 0 ? 'unreachable' : 'led';
@@ -301,12 +315,12 @@ export class FastLog {
 
   #noteCollision({ ballot, slot, since }: Flight): void {
     const { log } = this;
-    // If this proposer opened the ballot, its opener notes the collision.
+    // If this proposer opened the ballot, its `Opener` reports the collision, so do not report it twice.
     if (!ownedBy(ballot, this.#ctx.self)) note(this.#ctx, { kind: 'collision', log, slot, ballot });
     noteVotes(this.#ctx, 'collision', { log, ballot, since });
   }
 
-  /** Whether a proposer opened this ballot, and so recovers slots at it. Nobody opened ballot zero. */
+  /** Whether a proposer opened this ballot and will recover its collided slots. Ballot zero has no opener. */
   #hasOpener(ballot: Ballot): boolean {
     return ballot.round > 0 && this.#ctx.options.fastRecovery === 'coordinated';
   }
@@ -322,17 +336,17 @@ export class FastLog {
     return this.#collided.length >= WINDOW_MIN && collided > most;
   }
 
-  // ── what a learner says ────────────────────────────────────────────────────────────────────────────────────────────
+  // ── resolving an outcome through a learner ─────────────────────────────────────────────────────────────────────────
 
   #resolve(flight: Flight, path: Path): void {
     const { now } = this.#ctx;
     flight.resolving = { since: now, askedAt: now, path };
-    // The table that a learner sent last may be past the slot already: then it says all.
+    // If the last table from a learner already covers the slot, it has the outcome.
     if (this.#admission !== undefined && this.#fed > flight.slot) return this.#decide(flight, this.#admission, path);
     this.#ctx.out.push({ kind: 'load-sessions', log: this.log, slot: flight.slot + 1 });
   }
 
-  /** A session table that is complete for all slots below `next`: every proposal in it is chosen. */
+  /** Takes a session table from a learner. It covers all slots below `next`, and every proposal in it is chosen. */
   onSessions(next: number, admission: Admission | undefined): void {
     if (admission === undefined || (this.#admission !== undefined && next <= this.#fed)) return;
     this.#admission = admission;
@@ -344,7 +358,7 @@ export class FastLog {
     if (flight.resolving !== undefined && next > flight.slot) this.#decide(flight, admission, flight.resolving.path);
   }
 
-  /** The table is complete past the flight's slot. */
+  /** Answers the proposal or sends it again, according to a session table that covers the flight's slot. */
   #decide(flight: Flight, admission: Admission, path: Path): void {
     const verdict = admission.check(flight.proposal.entries.first);
     if (verdict.kind === 'new') return this.#retryInNextSlot(flight);
@@ -376,9 +390,9 @@ export class FastLog {
     this.#pump();
   }
 
-  // ── leaving ────────────────────────────────────────────────────────────────────────────────────────────────────────
+  // ── falling back to a leader ───────────────────────────────────────────────────────────────────────────────────────
 
-  /** The value in flight and all proposals that wait go to a leader. */
+  /** Passes the value in flight and all queued proposals to a leader. */
   #fallBackToLeader(why: FastLeft, path: Path, opener?: number): void {
     const flight = this.#flight;
     this.#flight = undefined;
@@ -386,10 +400,11 @@ export class FastLog {
     for (const proposal of waiting) {
       if (proposal.sent) proposal.retry = true;
       proposal.path = proposal === flight?.proposal ? path : 'classic';
-      // The opener is not to try these FAST again: a value that collided, or was left undecided, needs a leader.
+      // A value that collided or was left undecided needs a leader. Clear `fast`, so that the proposer that receives it
+      // does not try fast voting again.
       if (why === 'collided' || why === 'unknown') proposal.fast = false;
     }
-    // From here on this proposer does not see what the log gets.
+    // This proposer stops following the log's slots, so its session table goes out of date.
     this.#fed = -1;
     note(this.#ctx, { kind: 'left', log: this.log, why });
     this.#ports.toLeader(
@@ -399,7 +414,10 @@ export class FastLog {
     );
   }
 
-  /** Proposals of peers wait for the session table, and no learner may have heard that it is wanted. */
+  /**
+   * Requests the session table again while forwarded proposals wait for it. The first request may have reached no
+   * learner.
+   */
   #askAgain(): void {
     const { now, options, out } = this.#ctx;
     if (this.#admission !== undefined || this.#queue.length === 0 || now - this.#askedAt < options.fastMs) return;
@@ -408,7 +426,7 @@ export class FastLog {
   }
 
   onTick(): void {
-    // R14: answered proposals count against no limit, so they must not stay here. Others may have waited behind them.
+    // R14: drop answered proposals, because no memory limit counts them. That may unblock the proposals behind them.
     if (this.#queue.drop(({ done }) => done) > 0) this.#pump();
     const flight = this.#flight;
     const { now, options } = this.#ctx;
@@ -416,7 +434,7 @@ export class FastLog {
     const { resolving } = flight;
     if (resolving === undefined) {
       if (now - flight.since < options.fastMs && this.#isOpen(flight)) return;
-      // The opener decides by the votes that came.
+      // No fast quorum formed in time. The opener decides the slot from the votes that have arrived.
       if (flight.votes.voters !== 0 && this.#hasOpener(flight.ballot)) return this.#resolve(flight, 'recovered');
       return this.#onNoFastQuorum(flight);
     }

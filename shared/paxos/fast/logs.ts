@@ -1,7 +1,7 @@
 /**
- * Fast Paxos for logs, as the rest of the proposer sees it. A log is either led, or open for fast voting, where
- * proposals go straight to the acceptors. Where fast votes collide the log goes to a leader, and the leader opens it
- * again after a wait that doubles.
+ * Manages Fast Paxos for all logs of a proposer. A log is either led, or open for fast voting, in which case proposals
+ * go straight to the acceptors. When fast votes collide, the log goes to a leader, which opens it again after a delay
+ * that doubles each time.
  */
 import type { Ballot } from '../ballot.ts';
 import type { FromAcceptor } from '../messages.ts';
@@ -12,12 +12,12 @@ import type { Admission, Context, Proposal } from '../proposer/context.ts';
 import { FastLog } from './log.ts';
 import { Opener } from './opener.ts';
 
-/** A log without FAST proposals for this long is not opened for them, and not kept. Milliseconds. */
+/** After this many milliseconds without FAST proposals, a log's state here is dropped and the log is not opened. */
 const IDLE_MS = 10_000;
 
-/** A log that should be open for fast voting, because FAST proposals for it go to a leader. */
+/** A pending request to open a log for fast voting. It exists while FAST proposals for the log go to a leader. */
 interface OpenRequest {
-  /** When the last of them did. */
+  /** When the last FAST proposal went to a leader. */
   askedAt: number;
   waitMs: number;
   notBefore: number;
@@ -32,7 +32,7 @@ export class FastLogs {
   /** Logs that this proposer opened, or is opening. */
   readonly #openers = new Map<string, Opener>();
   readonly #openRequests = new Map<string, OpenRequest>();
-  /** Logs whose leader here resigns so that they can be opened. */
+  /** Logs from which this proposer is resigning as leader in order to open them. */
   readonly #resigning = new Set<string>();
   #measuredBytes = 0;
 
@@ -44,7 +44,7 @@ export class FastLogs {
 
   // ── proposals ──────────────────────────────────────────────────────────────────────────────────────────────────────
 
-  /** A client's FAST proposal goes straight to the acceptors, unless the log is led or about to be. */
+  /** Sends a client's FAST proposal straight to the acceptors, unless the log has a leader or is about to get one. */
   propose(proposal: Proposal): void {
     const { log } = proposal;
     const leader = this.#proposers.find(log);
@@ -56,8 +56,8 @@ export class FastLogs {
   }
 
   /**
-   * A peer forwarded a FAST proposal for a log that was led here. A leader again would close the log if it was opened
-   * since.
+   * Handles a FAST proposal that a peer forwarded to this proposer as the log's leader. If the log has been opened
+   * since, the proposal uses fast voting, because leading again would close the log.
    */
   onForwarded(proposal: Proposal): void {
     const { log } = proposal;
@@ -74,7 +74,7 @@ export class FastLogs {
       toLeader: (proposals, why, opener) => {
         this.#requestOpening(name);
         if (why === 'collided') this.#postpone(name);
-        // What is known of the log is not true any more.
+        // A leader takes over, so the ballot and slots cached for fast voting are out of date.
         this.#logs.delete(name);
         if (opener !== undefined && opener !== this.#ctx.self.proposer)
           this.#proposers.of(name).candidacy.follow(opener);
@@ -89,11 +89,11 @@ export class FastLogs {
     return log;
   }
 
-  // ── what happens ───────────────────────────────────────────────────────────────────────────────────────────────────
+  // ── events ─────────────────────────────────────────────────────────────────────────────────────────────────────────
 
   /**
-   * Takes every answer of an acceptor: an opener hears all votes at its ballot, also those for the values of other
-   * proposers.
+   * Handles every reply from an acceptor. An opener needs all votes at its ballot, including those for other proposers'
+   * values.
    */
   onAcceptor(from: number, message: FromAcceptor): void {
     if (this.#openers.size === 0 && this.#logs.size === 0) return;
@@ -112,7 +112,7 @@ export class FastLogs {
     if (opener !== undefined) this.#review(opener, wasPreparing);
   }
 
-  /** Proposals that waited for an opener go on when it is done, one way or the other. */
+  /** Releases the proposals that waited for an opener, once its phase 1 has succeeded or failed. */
   #review(opener: Opener, wasPreparing: boolean): void {
     if (opener.isClosed) this.#openers.delete(opener.log);
     const log = this.#logs.get(opener.log);
@@ -140,7 +140,7 @@ export class FastLogs {
     this.#measuredBytes = 0;
     for (const [name, log] of this.#logs) {
       log.onTick();
-      // Clients choose the names of logs: those that are not used are forgotten.
+      // Forget unused logs. Clients choose the names, so the map could otherwise grow without bound.
       if (!log.isBusy && now - log.usedAt >= IDLE_MS) this.#logs.delete(name);
       else if (this.#logs.has(name)) this.#measuredBytes += log.tableBytes;
     }
@@ -150,13 +150,14 @@ export class FastLogs {
     if (!this.#ctx.isDraining) this.#beginOpening();
   }
 
-  /** Memory of the session tables, as of the last tick. */
+  /** The memory of the session tables in bytes, as of the last tick. */
   get tableBytes(): number {
     return this.#measuredBytes;
   }
 
   /**
-   * Forgets session tables until the rest fits: the largest of the logs at rest first, which are forgotten with them.
+   * Drops session tables until the rest fit into `bytesMax`. Idle logs go first, largest first, and are forgotten
+   * entirely.
    */
   #fitTables(bytesMax: number): void {
     if (this.#measuredBytes <= bytesMax) return;
@@ -169,7 +170,7 @@ export class FastLogs {
     }
   }
 
-  /** Forgets a log and its opening. The proposals in it are answered elsewhere. */
+  /** Forgets a log and its opener. The caller answers the log's proposals. */
   drop(log: string): void {
     this.#logs.delete(log);
     this.#openers.delete(log);
@@ -183,7 +184,7 @@ export class FastLogs {
 
   // ── from a leader to fast voting ───────────────────────────────────────────────────────────────────────────────────
 
-  /** A FAST proposal goes to a leader: one day the log should be open for such proposals. */
+  /** Records that a FAST proposal goes to a leader, so that the log is opened for fast voting later. */
   #requestOpening(log: string): void {
     const { now, options } = this.#ctx;
     const request = this.#openRequests.get(log);
@@ -199,14 +200,14 @@ export class FastLogs {
     request.notBefore = this.#ctx.now + request.waitMs;
   }
 
-  /** Has the leader here resign from logs that should be open, where no proposal needs it. */
+  /** Asks this proposer's leaders to resign from logs that are due to be opened and have only FAST proposals. */
   #beginOpening(): void {
     const { now, quorum, down, options } = this.#ctx;
     if (this.#openRequests.size === 0 || !quorum.isFast(((1 << quorum.size) - 1) & ~down)) return;
     for (const [log, { notBefore }] of this.#openRequests) {
       const leader = this.#proposers.find(log);
       if (now < notBefore || leader?.isServing !== true || !leader.hasOnlyFast) continue;
-      // The wish may be old. A proposer that was just elected, or was given the log by an operator, leads it for a
+      // The request may be old. Let a proposer that was just elected, or was given the log by an operator, lead for a
       // while first.
       if (now - (leader.since ?? now) < options.fastWaitMsMin) continue;
       this.#resigning.add(log);
@@ -215,12 +216,14 @@ export class FastLogs {
     }
   }
 
-  /** Opens the log as soon as its leader has nothing in flight. False when it is not to be opened. */
+  /**
+   * Opens the log as soon as its resigning leader has nothing in flight. Returns false if the log is not being opened.
+   */
   openAfter(leader: LogProposer): boolean {
     const { log, ballot } = leader;
     if (!this.#resigning.has(log) || leader.isAskedToResign) return false;
     if (leader.isServing) {
-      // Too few acceptors answered to elect anybody after this leader, so it stays.
+      // The leader did not resign, because too few acceptors replied to elect a successor. Try again later.
       this.#resigning.delete(log);
       this.#postpone(log);
       return false;
@@ -230,7 +233,7 @@ export class FastLogs {
     if (ballot === undefined || this.#ctx.isDraining) return true;
     leader.learn(ballot);
     this.#open(log, ballot);
-    // The proposals that gathered meanwhile take the fast ballot as well: a leader for them would close the log.
+    // Send the queued FAST proposals at the fast ballot too: electing a leader for them would close the log again.
     for (const proposal of leader.takeQueue())
       if (proposal.fast === true) this.#log(log).propose(proposal);
       else leader.enqueue(proposal);
@@ -238,7 +241,7 @@ export class FastLogs {
     return true;
   }
 
-  /** Opens the log at a fast ballot above this one, at which this proposer led it last. */
+  /** Opens the log at a fast ballot higher than `above`, the ballot at which this proposer last led it. */
   #open(log: string, above: Ballot): void {
     this.#openers.set(log, new Opener(this.#ctx, log, above));
     this.#postpone(log);

@@ -1,9 +1,11 @@
 /**
- * A log that this proposer opened for fast voting: phase 1 at a fast ballot f that only this start owns, then Any(f, s)
- * from a slot s above everything that was found. While the log is open, this proposer hears all votes at f. Where the
- * votes in a slot collide, it takes them for promises of f's successor c, *for that one slot*: there is no ballot
- * between f and c, so an acceptor that voted at f has nothing else to report there. No other proposer may do that, and
- * this one may do it nowhere else: not for the next slot, not at another ballot, never at ballot zero.
+ * Opens a log for fast voting, and recovers its collided slots. The proposer runs phase 1 at a fast ballot f that only
+ * this incarnation owns, then sends Any(f, s) with a slot s above everything that phase 1 found.
+ *
+ * While the log is open, this proposer receives all votes at f. If the votes in a slot collide, it treats them as
+ * promises of f's classic successor c, *for that one slot*: there is no ballot between f and c, so an acceptor that
+ * voted at f has nothing else to report there. No other proposer may do that, and this one may not do it for another
+ * slot, at another ballot, or at ballot zero.
  */
 import { Patience } from '../proposer/patience.ts';
 import { assert } from '../../base/assert.ts';
@@ -17,13 +19,13 @@ import { Phase1 } from '../phase1.ts';
 import { addPromisePage, note, sendTo, type Context } from '../proposer/context.ts';
 import { FastVotes, noteVotes } from './votes.ts';
 
-/** A slot in which an acceptor voted at f. */
+/** A slot in which some acceptor has voted at the fast ballot. */
 interface OpenSlot {
   readonly since: number;
   readonly votes: FastVotes;
-  /** What was sent at c; one value for ever (R2). */
+  /** The value that was sent to recover the slot at the classic ballot. R2: it never changes once it is set. */
   sent: Uint8Array | undefined;
-  /** Voters at c. */
+  /** Bit mask of the acceptors that voted for `sent` at the classic ballot. */
   voters: number;
   sentAt: number;
   isChosen: boolean;
@@ -41,10 +43,10 @@ export class Opener {
   readonly #ctx: Context;
   #state: State;
   readonly #slots = new Map<number, OpenSlot>();
-  /** All slots below are known to be chosen. */
+  /** All slots below this one are known to be chosen. */
   #watermark = 0;
 
-  /** Prepares a fast ballot above this one. */
+  /** Starts phase 1 at a fast ballot higher than `above`. */
   constructor(ctx: Context, log: string, above: Ballot) {
     this.#ctx = ctx;
     this.log = log;
@@ -66,12 +68,12 @@ export class Opener {
     return this.#state.kind === 'closed';
   }
 
-  /** Time does not matter to it: the log is open at every connected acceptor, and no slot is undecided. */
+  /** Whether the opener needs no ticks: the log is open at every connected acceptor, and no slot is undecided. */
   get isAtRest(): boolean {
     return this.#state.kind === 'open' && this.#slots.size === 0 && this.#notOpen(this.#state.opened) === 0;
   }
 
-  /** The connected acceptors that did not say that the log is open there. */
+  /** Returns the bit mask of the connected acceptors that have not confirmed the opening. */
   #notOpen(opened: number): number {
     return this.#everybody & ~opened & ~this.#ctx.down;
   }
@@ -108,12 +110,13 @@ export class Opener {
     const { highest, watermark, floor } = state.phase1;
     const from = Math.max(watermark, floor);
     if (from >= LIMITS.slotsMax) return this.#close(slotsUsedUp(from));
-    // Slots that are voted and not known to be chosen must be finished first: that is a leader's work.
+    // Slots that have votes and are not known to be chosen must be finished first, which only a leader does.
     if (highest + 1 > from) return this.#close('slots below are not finished');
     this.#watermark = from;
     this.#state = { kind: 'open', from, opened: 0, sentAt: this.#ctx.now };
     note(this.#ctx, { kind: 'opened', log: this.log, ballot: this.ballot, from });
-    // Everything below is chosen. A proposer whose value is refused for a slot there hears of it, and goes on above.
+    // Give the acceptors the watermark. They include it in rejections, so a proposer that tries a lower slot learns
+    // where to continue.
     sendTo(this.#ctx, undefined, { kind: 'tell', log: this.log, watermark: from });
     this.#sendAny(undefined, from);
   }
@@ -126,7 +129,10 @@ export class Opener {
     if (this.#state.kind === 'open' && sameBallot(message.ballot, this.ballot)) this.#state.opened |= 1 << acceptor;
   }
 
-  /** An acceptor voted: for the value of any proposer at f, or for one that was recovered at c. */
+  /**
+   * Counts a vote, either for any proposer's value at the fast ballot or for a recovered value at its classic
+   * successor.
+   */
   onAccepted(acceptor: number, message: Accepted): void {
     if (this.#state.kind !== 'open') return;
     if (sameBallot(message.ballot, successor(this.ballot))) return this.#onRecovered(acceptor, message);
@@ -142,7 +148,7 @@ export class Opener {
     if (state.kind === 'open') this.#raiseWatermark(Math.max(message.watermark, message.floor));
     if (message.voted !== undefined && message.first !== undefined && state.kind === 'open')
       this.#vote(message.first, acceptor, identityOf(message.voted), message.voted);
-    // A higher promise closes the log: the proposer that asked for it has the log now.
+    // A higher promise ends fast voting: another proposer has taken over the log.
     if (message.reason === 'ballot' && compareBallots(message.promised, successor(this.ballot)) > 0)
       return this.#close('a higher ballot is promised');
     if (state.kind !== 'preparing') return;
@@ -170,7 +176,9 @@ export class Opener {
     return slot;
   }
 
-  /** The value that this proposer itself sends at f, which acceptors do not repeat to it. */
+  /**
+   * Records a value that this proposer itself sends at the fast ballot, because acceptors do not echo it to its sender.
+   */
   sends(first: number, identity: string, value: Uint8Array): void {
     if (this.#state.kind === 'open') this.#slot(first).votes.expect(identity, value);
   }
@@ -183,7 +191,10 @@ export class Opener {
     if (!slot.votes.isOpen(this.#ctx.down)) this.#recover(first, slot);
   }
 
-  /** Counts the votes at f of a phase-1 quorum as promises of c, for this slot alone, and asks for votes at c. */
+  /**
+   * Recovers one slot: treats a phase-1 quorum of fast votes as promises of the classic successor ballot, and sends an
+   * Accept at that ballot.
+   */
   #recover(first: number, slot: OpenSlot): void {
     const { quorum, now, options } = this.#ctx;
     if (options.fastRecovery === 'classic') return;
@@ -199,8 +210,8 @@ export class Opener {
   }
 
   /**
-   * R8, as phase 1 picks: the value that may be chosen at f, else any. Undefined while only the identity of one is
-   * known.
+   * Selects the value as phase 1 does (R8): the one that a fast quorum may have chosen, or else any. Returns undefined
+   * while some value is known only by its hash.
    */
   #pick(voted: FastVotes['voted']): Uint8Array | undefined {
     const phase1 = new Phase1(successor(this.ballot), this.#ctx.quorum, 0, false, 1);
@@ -215,7 +226,7 @@ export class Opener {
     return value;
   }
 
-  /** What an acceptor with this vote would answer to a Prepare of c for the slot. */
+  /** Builds the promise that an acceptor with these votes would send for a Prepare at the classic successor ballot. */
   #promiseWith(votes: Promised['votes']): Promised {
     return {
       kind: 'promised',
@@ -236,7 +247,7 @@ export class Opener {
     sendTo(this.#ctx, to, { kind: 'accept', log: this.log, ballot, first, batch, watermark: this.#watermark });
   }
 
-  /** Acceptors join the votes for consecutive slots. */
+  /** Counts a vote for recovered slots. An acceptor may combine the votes for consecutive slots in one message. */
   #onRecovered(acceptor: number, message: Accepted): void {
     for (const [first, slot] of this.#slots) {
       if (first < message.first || first >= message.first + message.count || slot.sent === undefined) continue;
@@ -245,7 +256,7 @@ export class Opener {
       const { since } = slot;
       noteVotes(this.#ctx, 'recovered', { log: this.log, ballot: successor(this.ballot), since }, first);
       this.#chosen(first, slot);
-      // Proposers that wait for the slot hear of it at once.
+      // Send the new watermark at once, for the proposers that wait for this slot.
       sendTo(this.#ctx, undefined, { kind: 'tell', log: this.log, watermark: this.#watermark });
     }
   }
@@ -261,7 +272,7 @@ export class Opener {
       this.#slots.delete(this.#watermark++);
   }
 
-  /** Others know that more is chosen: votes that were lost on their way here are not waited for. */
+  /** Adopts a higher watermark from an acceptor, and stops waiting for votes below it, which may have been lost. */
   #raiseWatermark(watermark: number): void {
     if (watermark <= this.#watermark) return;
     this.#watermark = watermark;
@@ -280,7 +291,7 @@ export class Opener {
     else if (this.#state.kind === 'preparing') this.#prepareAgain(this.#state, 'all');
   }
 
-  /** Asks acceptors that have not promised everything yet, from where their answers end. */
+  /** Repeats the Prepare to the acceptors whose promises are incomplete, starting where their last page ended. */
   #prepareAgain({ patience, phase1 }: State & { kind: 'preparing' }, which: 'due' | 'all'): void {
     for (const { acceptor, from } of patience.askAgain(which)) this.#prepare(acceptor, from, phase1.isNew(acceptor));
   }
@@ -293,8 +304,8 @@ export class Opener {
       if (state.patience.isOver) return this.#close('no phase-1 quorum promised');
       return this.#prepareAgain(state, 'due');
     }
-    // Acceptors outside of the quorum get the Prepare and Any until they have both; one that is not connected gets them
-    // when it is.
+    // Repeat the Prepare, which is followed by Any, until every connected acceptor has confirmed the opening. A
+    // disconnected acceptor gets them when it reconnects.
     if (now - state.sentAt >= options.resendMs) {
       state.sentAt = now;
       const asked = this.#notOpen(state.opened);
@@ -307,7 +318,7 @@ export class Opener {
   #tickSlot(first: number, slot: OpenSlot): void {
     const { now, options, quorum } = this.#ctx;
     if (slot.isChosen) return;
-    // No fast quorum in time: the votes that came decide, if a phase-1 quorum gave them.
+    // No fast quorum formed in time. Recover the slot from the votes so far, provided that they form a phase-1 quorum.
     if (slot.sent === undefined && now - slot.since >= options.fastMs) return this.#recover(first, slot);
     if (slot.sent === undefined || now - slot.sentAt < options.resendMs) return;
     slot.sentAt = now;

@@ -1,7 +1,4 @@
-/**
- * The votes at one fast ballot in one slot, counted by value. The proposer of a decree, the proposer of a value in a
- * log, and the proposer that opened the log all count with it.
- */
+/** Counts the votes at one fast ballot in one slot, by value. `FastDecree`, `FastLog` and `Opener` all use it. */
 import type { Ballot } from '../ballot.ts';
 import { checkLog } from '../broken-log.ts';
 import type { QuorumOutcome } from '../notes.ts';
@@ -9,22 +6,22 @@ import { note, type Context } from '../proposer/context.ts';
 import type { QuorumSystem } from '../quorum/quorum.ts';
 
 export interface VotedValue {
-  /** The acceptors that voted for it, as a set of bits. */
+  /** Bit mask of the acceptors that voted for the value. */
   voters: number;
-  /** Undefined while only its identity is known. */
+  /** Undefined while the value is known only by its hash. */
   value: Uint8Array | undefined;
 }
 
 export class FastVotes {
   readonly #quorum: QuorumSystem;
-  /** By identity. */
+  /** Keyed by the hash of the value (`identityOf`). */
   readonly #values = new Map<string, VotedValue>();
 
   constructor(quorum: QuorumSystem) {
     this.#quorum = quorum;
   }
 
-  /** A value that was sent, and may get votes. */
+  /** Registers a value that was sent and may get votes. */
   expect(identity: string, value: Uint8Array | undefined): VotedValue {
     const known = this.#values.get(identity) ?? { voters: 0, value };
     known.value ??= value;
@@ -32,7 +29,7 @@ export class FastVotes {
     return known;
   }
 
-  /** Counts a vote. True when it is new. */
+  /** Counts a vote. Returns false if it is a duplicate. */
   add(acceptor: number, identity: string, value: Uint8Array | undefined): boolean {
     const others = this.voters & ~this.votersOf(identity);
     checkLog((others & (1 << acceptor)) === 0, 'R2', () => 'an acceptor voted for two values at one fast ballot');
@@ -48,14 +45,17 @@ export class FastVotes {
     return undefined;
   }
 
-  /** Whether some value can still get a fast quorum. `out`: acceptors that will not vote any more, as a set of bits. */
+  /**
+   * Whether some value can still reach a fast quorum. `out` is the bit mask of the acceptors that will not vote any
+   * more.
+   */
   isOpen(out: number): boolean {
     const rest = ((1 << this.#quorum.size) - 1) & ~this.voters & ~out;
     for (const { voters } of this.#values.values()) if (this.#quorum.isFast(voters | rest)) return true;
     return false;
   }
 
-  /** Every acceptor that voted, for whatever value, as a set of bits. */
+  /** Bit mask of all acceptors that have voted, for any value. */
   get voters(): number {
     let all = 0;
     for (const { voters } of this.#values.values()) all |= voters;
@@ -71,13 +71,13 @@ export class FastVotes {
     return [...this.#values].filter(([, { voters }]) => voters !== 0);
   }
 
-  /** Forgets all votes: the slot is decided, or decided by other means. */
+  /** Forgets all votes, once the slot is decided or a classic round takes over. */
   clear(): void {
     this.#values.clear();
   }
 }
 
-/** Notes what became of the votes for a slot, which began at `since`. The slot is given only if its value is chosen. */
+/** Emits a note with the outcome of a fast vote that began at `since`. Pass `slot` only if its value was chosen. */
 export function noteVotes(
   ctx: Context,
   outcome: QuorumOutcome,

@@ -1,7 +1,7 @@
 /**
- * Phase 1 of a proposer that wants to lead a log: one ballot for every slot from the greatest chosen watermark on. It
- * first asks, without effect, whether a phase-1 quorum would promise, and prepares only then: a campaign without a
- * chance deposes nobody.
+ * Phase 1 of a proposer that wants to lead a log, with one ballot for all slots from the greatest watermark on. A
+ * campaign starts with a pre-vote, which asks the acceptors whether they would promise and changes nothing. The real
+ * Prepare is sent only if a phase-1 quorum agrees, so a campaign that cannot win deposes no leader.
  */
 import { Patience } from './patience.ts';
 import type { Ballot } from '../ballot.ts';
@@ -18,18 +18,18 @@ export type CampaignResult =
       readonly outcome: 'rejected' | 'timeout';
       /** Why the last acceptor refused. */
       readonly reason: Rejected['reason'] | undefined;
-      /** The journals of too many acceptors take no promise. */
+      /** Whether so many acceptors have full journals that the rest form no quorum. */
       readonly isFull: boolean;
     };
 
 export class Campaign {
   readonly ballot: Ballot;
-  /** Acceptors promise although the present leader has its grace. */
+  /** Whether acceptors are asked to promise even within the current leader's grace period. */
   readonly ignoresGrace: boolean;
   readonly #ctx: Context;
   readonly #log: string;
   readonly #highestRound: HighestRound;
-  /** Undefined while it asks whether a quorum would promise. */
+  /** Undefined during the pre-vote. */
   #phase1: Phase1 | undefined;
   #since: number;
   #patience: Patience | undefined;
@@ -53,7 +53,7 @@ export class Campaign {
     return this.#result;
   }
 
-  /** When its present half began: asking, or preparing. */
+  /** When the current stage, the pre-vote or the Prepare, began. */
   get since(): number {
     return this.#since;
   }
@@ -67,7 +67,7 @@ export class Campaign {
     return this.#phase1 !== undefined;
   }
 
-  /** The acceptors that promised everything, as a set of bits. */
+  /** Bit mask of the acceptors whose promises are complete. */
   get promised(): number {
     return this.#phase1?.promised ?? 0;
   }
@@ -85,7 +85,7 @@ export class Campaign {
     sendTo(this.#ctx, undefined, leadPrepare(this.#log, this.ballot, { override: this.ignoresGrace }));
   }
 
-  /** True when the acceptor promised everything with this page. */
+  /** Handles one page of a promise. Returns true if the page completes that acceptor's promise. */
   onPromised(acceptor: number, page: Promised): boolean {
     if (this.#phase1 === undefined) return false;
     note(this.#ctx, { kind: 'promise-rtt', acceptor, ms: this.#ctx.now - this.sentAt });
@@ -126,7 +126,7 @@ export class Campaign {
     else if (this.#phase1 !== undefined) this.#prepareAgain(this.#phase1, 'due');
   }
 
-  /** The acceptor has a new stream: whatever it was sent before may be lost. */
+  /** Repeats the current request after an acceptor has reconnected, because messages on its old stream may be lost. */
   onAcceptorUp(acceptor: number): void {
     if (this.#phase1 === undefined) this.#ask(acceptor);
     else this.#prepareAgain(this.#phase1, 'all');
@@ -136,7 +136,7 @@ export class Campaign {
     sendTo(this.#ctx, to, leadPrepare(this.#log, this.ballot, { ask: true, override: this.ignoresGrace }));
   }
 
-  /** Asks acceptors that have not promised everything yet, from where their answers end. */
+  /** Repeats the Prepare to the acceptors whose promises are incomplete, starting where their last page ended. */
   #prepareAgain(phase1: Phase1, which: 'due' | 'all'): void {
     for (const { acceptor, from } of this.#patience?.askAgain(which) ?? []) {
       const fromWatermark = phase1.isNew(acceptor);

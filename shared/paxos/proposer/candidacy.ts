@@ -1,10 +1,10 @@
 /**
- * When this proposer stands for leader of a log, and whom it takes for the leader instead. It remembers how its
- * campaigns ended; `Routing` decides by it. A wrong guess costs time, never safety.
+ * Tracks, for one log, when this proposer may campaign for leadership and which other proposer it believes to lead. It
+ * records how campaigns ended, and `Routing` decides from that. A wrong guess costs time, never safety.
  */
 import type { Context } from './context.ts';
 
-/** For how long it is remembered that a leader does not do its work. */
+/** After a leader is found unresponsive, a campaign within this many milliseconds may override its grace period. */
 const GRACE_IGNORED_MS = 10_000;
 
 export class Candidacy {
@@ -12,25 +12,29 @@ export class Candidacy {
   /** The other proposer that seems to lead the log. */
   #leader: number | undefined;
   #handedOver: { readonly successor: number; readonly until: number } | undefined;
-  /** Campaigns that failed since the last one that succeeded. */
+  /** The number of failed campaigns since the last successful one. */
   #failures = 0;
-  /** A campaign failed or this proposer was deposed, and `Routing` has not looked at it yet. */
+  /** Whether a campaign failed or this proposer was deposed, and `Routing` has not handled that yet. */
   #hasEnded = false;
   #notBefore = 0;
-  /** Until then this proposer campaigns even with nothing waiting: the log was handed over, or its leader died. */
+  /**
+   * Until this time, the proposer is eager: it campaigns even without proposals, because the log was handed over to it
+   * or the leader died.
+   */
   #eagerUntil = -Infinity;
-  /** It is eager only because the leader seemed dead. */
+  /** Whether the proposer is eager only because the leader seemed dead. */
   #suspectsDeath = false;
-  /** Acceptors named a leader instead of promising, at the last campaign. */
+  /** Whether acceptors rejected the last campaign because the log has a live leader. */
   #wasRefusedAsLed = false;
   /**
-   * The last campaign could have gone past a leader's grace, and only a higher ballot stopped it. That leader left its
-   * work undone, so the next campaign may go past it as well, and it does not get the work again.
+   * Whether the last campaign overrode the leader's grace period and failed only because of a higher ballot. That
+   * leader had been unresponsive, so the next campaign overrides its grace period too, and proposals are not forwarded
+   * to it again.
    */
   #wasOutbid = false;
-  /** A campaign that begins before this time asks acceptors to promise although their leader has its grace. */
+  /** A campaign that begins before this time overrides the leader's grace period. */
   #ignoresGraceUntil = -Infinity;
-  /** The number of failures after which it paused last. */
+  /** The value of `#failures` when `pause` last waited, so that it waits only once per failure. */
   #pausedAfter = 0;
 
   constructor(ctx: Context) {
@@ -39,7 +43,7 @@ export class Candidacy {
 
   // ── what happened ──────────────────────────────────────────────────────────────────────────────────────────────────
 
-  /** A campaign begins. True when it may go past a leader's grace. */
+  /** Records that a campaign begins. Returns whether the campaign may override the leader's grace period. */
   begin(): boolean {
     const { ignoresGrace } = this;
     this.respectGrace();
@@ -47,7 +51,10 @@ export class Candidacy {
     return ignoresGrace;
   }
 
-  /** An acceptor named the leader, in an answer to this proposer's ballot. `isRefusal`: it refused for that reason. */
+  /**
+   * Records the leader that an acceptor reported in a rejection. `isRefusal` is true if that leader was the reason for
+   * the rejection.
+   */
   onLeaderNamed(leader: number | undefined, isRefusal: boolean): void {
     this.#leader = leader;
     if (isRefusal) this.#wasRefusedAsLed = true;
@@ -71,26 +78,28 @@ export class Candidacy {
     this.#hasEnded = true;
   }
 
-  /** A peer named a leader that cannot be heard from here: no better than a campaign that failed. */
+  /**
+   * Called when a peer reports a leader whose heartbeats do not reach this proposer. That counts as a failed campaign.
+   */
   onLeaderUnreachable(): void {
     this.#failures++;
     if (this.#failures >= 2) this.ignoreGrace();
   }
 
   /**
-   * A live peer says that it leads the log. Acceptors would refuse every campaign, and proposals would wait here
-   * meanwhile.
+   * Called when a live peer claims to lead the log. Stop campaigning to replace a leader that seemed dead: acceptors
+   * would reject every campaign, and proposals would wait here meanwhile.
    */
   onLeaderAlive(): void {
     if (this.#suspectsDeath) this.#eagerUntil = -Infinity;
   }
 
-  /** The log cannot go on here. */
+  /** Called when the log is stopped or ended at this proposer. */
   onStopped(): void {
     this.#eagerUntil = -Infinity;
   }
 
-  /** True once after each campaign that failed, and each time that this proposer was deposed. */
+  /** Returns whether a campaign has failed or this proposer was deposed since the last call. */
   takeEnd(): boolean {
     const hasEnded = this.#hasEnded;
     this.#hasEnded = false;
@@ -113,11 +122,11 @@ export class Candidacy {
     this.#leader = leader;
   }
 
-  /** An operator has moved the log to that proposer, which should be elected before `until`. */
+  /** Records that the log was handed over to `successor`, which should be elected before time `until`. */
   handOver(successor: number, until: number): void {
     this.#leader = successor;
     this.#handedOver = { successor, until };
-    // This proposer may have been told to take over while it led.
+    // Cancel any request to take over that arrived while this proposer was still the leader.
     this.#eagerUntil = -Infinity;
   }
 
@@ -128,13 +137,14 @@ export class Candidacy {
   }
 
   /**
-   * A proposer that forwards a proposal does not lead the log. But a successor may have sent it before it got the log.
+   * Called when a peer forwards a proposal, which shows that the peer does not lead the log. The successor of a
+   * hand-over is exempt: it may have sent the proposal before it got the log.
    */
   onForward(proposer: number): void {
     if (proposer !== this.successor) this.unfollow(proposer);
   }
 
-  /** That proposer does not lead the log. */
+  /** Stops regarding `proposer` as the leader of the log. */
   unfollow(proposer: number): void {
     if (this.#leader === proposer) this.#leader = undefined;
   }
@@ -165,7 +175,10 @@ export class Candidacy {
     return this.#ctx.now >= this.#notBefore;
   }
 
-  /** Campaigns for the next `ms` even with nothing waiting. No other proposer is taken for the leader. */
+  /**
+   * Makes this proposer campaign for the next `ms` milliseconds even without proposals, and forgets the previous
+   * leader.
+   */
   beEager(ms: number, suspectsDeath: boolean): void {
     this.#suspectsDeath = suspectsDeath;
     this.#leader = undefined;
@@ -173,7 +186,8 @@ export class Candidacy {
   }
 
   /**
-   * The leader does not do its work: the next campaign may go past its grace, also if the next proposal is yet to come.
+   * Lets the next campaign override the grace period of an unresponsive leader, even if that campaign begins only with
+   * a later proposal.
    */
   ignoreGrace(): void {
     this.#ignoresGraceUntil = this.#ctx.now + GRACE_IGNORED_MS;
@@ -183,12 +197,12 @@ export class Candidacy {
     this.#ignoresGraceUntil = -Infinity;
   }
 
-  /** The next campaign begins in `ms` at the earliest. */
+  /** Delays the next campaign by `ms` milliseconds, replacing any earlier delay. */
   waitFor(ms: number): void {
     this.#notBefore = this.#ctx.now + ms;
   }
 
-  /** The next campaign begins in `ms` at the earliest, or later where that was said before. */
+  /** Like `waitFor`, but never shortens an earlier delay. */
   waitAtLeast(ms: number): void {
     this.#notBefore = Math.max(this.#notBefore, this.#ctx.now + ms);
   }
@@ -197,7 +211,10 @@ export class Candidacy {
     this.#notBefore = 0;
   }
 
-  /** Waits for `ms` once after a campaign that was refused because the log is led. True when it does. */
+  /**
+   * Delays the next campaign by `ms`, once after each campaign that was rejected because of a live leader. Returns
+   * whether it did.
+   */
   pause(ms: number): boolean {
     if (!this.#wasRefusedAsLed || this.#pausedAfter === this.#failures) return false;
     this.#pausedAfter = this.#failures;

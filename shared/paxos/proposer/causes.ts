@@ -1,7 +1,10 @@
-/** Why a proposer refuses a proposal or a move. The role puts a cause into words (`ProposerOptions.explain`). */
+/**
+ * The reasons for which a proposer refuses a proposal or a move. `ProposerOptions.explain` turns a cause into a
+ * message.
+ */
 import type { Refused } from '../peers.ts';
 
-/** What a proposal waited for when its time ended. */
+/** What a proposal was waiting for when its deadline passed. */
 export type Wait =
   | 'decree-quorum'
   | 'decree-value'
@@ -14,7 +17,10 @@ export type Wait =
   | 'election';
 
 export type Cause =
-  /** `sawFullDisk`: an acceptor refused something for lack of space meanwhile. */
+  /**
+   * The deadline passed. `sawFullDisk` is true if an acceptor rejected any request for lack of space while the proposal
+   * waited.
+   */
   | { readonly kind: 'late'; readonly ms: number; readonly wait: Wait; readonly sawFullDisk: boolean }
   | { readonly kind: 'log-stopped'; readonly why: string }
   | {

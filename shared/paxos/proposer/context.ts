@@ -12,45 +12,52 @@ import { Rounds, type HighestRound } from './rounds.ts';
 
 export interface ProposerOptions {
   readonly heartbeatMs: number;
-  /** A peer is silent after a random time between these. Milliseconds. */
+  /** A peer counts as dead after a random number of milliseconds between these two without a heartbeat. */
   readonly silenceMsMin: number;
   readonly silenceMsMax: number;
-  /** Phase 1 or phase 2 without its quorum for this long has timed out. */
+  /** Milliseconds after which phase 1 or phase 2 times out without a quorum. */
   readonly timeoutMs: number;
-  /** A message without an answer is sent again after this time. */
+  /** Milliseconds after which a message without a reply is sent again. */
   readonly resendMs: number;
-  /** If the votes at a fast ballot make no fast quorum in this time, a classic ballot decides. */
+  /** Milliseconds to wait for a fast quorum before a classic ballot decides the slot. */
   readonly fastMs: number;
   /**
-   * What follows a collision in a log that was opened: `coordinated`: its opener decides the slot; `classic`: the log
-   * goes to a leader.
+   * Who resolves a collision in a log that was opened for fast voting: the proposer that opened it (`coordinated`), or
+   * a newly elected leader (`classic`).
    */
   readonly fastRecovery: 'coordinated' | 'classic';
   /** How many of the last 100 slots may collide before the log goes to a leader. */
   readonly fastCollisionsMax: number;
   /**
-   * How long a log stays with a leader before it is opened again: this time doubles from the minimum to the maximum.
+   * Milliseconds that a log stays with a leader before it is opened for fast voting again. The delay doubles from the
+   * minimum to the maximum.
    */
   readonly fastWaitMsMin: number;
   readonly fastWaitMsMax: number;
-  /** Batches of one log in flight at once. More of them use a slow network better; fewer hold more values each. */
+  /**
+   * Maximum number of batches of one log in flight. A higher number uses a high-latency network better; a lower one
+   * gives larger batches.
+   */
   readonly pipeline: number;
   readonly batchValuesMax: number;
   readonly batchBytesMax: number;
-  /** What all leaders that wait for space in the journals may keep in flight for proposals that have expired. */
+  /**
+   * Maximum bytes of expired proposals that all leaders together keep in flight while they wait for space in the
+   * acceptors' journals.
+   */
   readonly abandonedBytesMax: number;
   /**
-   * Memory for the session tables of all logs; fast voting gets half at most. What is above it is loaded again when it
-   * is needed.
+   * Maximum bytes for the session tables of all logs, of which fast voting may use half. Tables beyond the limit are
+   * dropped, and loaded again when needed.
    */
   readonly tableBytesMax: number;
-  /** The largest promise that counts. */
+  /** Maximum bytes of one acceptor's promise. A larger promise is ignored. */
   readonly promisedBytesMax: number;
-  /** Random, growing wait between tries of a round. Milliseconds. */
+  /** The bounds, in milliseconds, of the randomized exponential backoff between attempts of a round. */
   readonly backoffMsMin: number;
   readonly backoffMsMax: number;
   readonly probeMs: number;
-  /** The message of a refusal. */
+  /** Returns the error message for a refusal. */
   readonly explain: (log: string, cause: Cause) => string;
 }
 
@@ -78,75 +85,80 @@ export const PROPOSER_DEFAULTS: ProposerOptions = {
 };
 
 /**
- * Judges proposals by the leader's copy of the session table (R12). The copy is complete up to some slot, and is then
- * fed every value that the leader sends, in the order of the slots. So it knows what will come of each proposal when it
- * is applied. Feeding changes it, so it has one owner: a leader, or fast voting.
+ * A proposer's copy of a log's session table, used to detect retries and invalid proposals (R12). The copy is loaded up
+ * to some slot, and is then fed every value that the leader sends, in slot order. So it predicts what happens to each
+ * proposal when learners apply it. Feeding changes the copy, so it has a single owner: either a leader or fast voting.
  */
 export interface Admission {
   /** Approximate memory of the table. */
   readonly bytes: number;
-  /** Judges an entry that is about to be sent. Nothing changes. */
+  /** Predicts the outcome of an entry that is about to be sent, without changing the table. */
   check(entry: Uint8Array): Verdict;
-  /** Takes an entry at the next slot. */
+  /** Applies the entry of the next slot to the table. */
   feed(slot: number, entry: Uint8Array): void;
 }
 
 export type Verdict =
   | { readonly kind: 'new' }
-  /** It took effect at this slot already. */
+  /** The entry is a retry, and has already taken effect in this slot. */
   | { readonly kind: 'known'; readonly slot: number }
   /**
-   * Another value took effect under its number, at this slot. Once that slot is chosen, this value can never take
-   * effect.
+   * A different value with the same sequence number or request id took effect in this slot. Once that slot is chosen,
+   * this entry can never take effect.
    */
   | { readonly kind: 'taken'; readonly slot: number; readonly refused: Refused }
-  /** Applying it would refuse it. */
+  /** Learners would refuse the entry when they apply it. It still gets a slot. */
   | { readonly kind: 'refused'; readonly refused: Refused }
-  /** It gets no slot: learners could not apply it, or it must be sent again after an earlier value. */
+  /** The entry gets no slot: either learners could not apply it, or it must be sent again after an earlier value. */
   | { readonly kind: 'invalid'; readonly refused: Refused };
 
 /** A proposal that waits for its answer. */
 export interface Proposal {
-  /** The shell's name for it. Proposals that peers forwarded have negative ones. */
+  /** The id under which the role submitted the proposal. Proposals forwarded by peers get negative ids. */
   readonly token: number;
   readonly log: string;
   /**
-   * They stay together until the answer, and fit into one Accept. A decree, a FAST proposal and one that reports its
-   * progress have one.
+   * The log entries, which fit into one Accept and share one answer. There is exactly one for a decree, a FAST
+   * proposal, or a proposal with progress reports.
    */
   readonly entries: Batch;
-  /** It was sent before under the same id. */
+  /** Whether the proposal was sent before under the same id. */
   retry: boolean;
-  /** It left this proposer: whatever happens now, its outcome is unknown until it is answered. */
+  /** Whether the proposal has left this proposer. If so, any refusal must report the outcome as unknown. */
   sent: boolean;
-  /** What the leader's session table says. It is told once the slots are chosen, confirming what the table was fed. */
+  /**
+   * The answer that the leader's session table predicts. It is sent only once the proposal's slots and all lower ones
+   * are chosen.
+   */
   due: Answer | undefined;
-  /** It was forwarded twice already, so it goes no further. */
+  /** Whether the proposal was already forwarded twice, and so must not be forwarded again. */
   readonly relayed: boolean;
-  /** Its client asked for FAST, and it did not collide, which would take a leader. */
+  /** Whether the client asked for Fast Paxos. Cleared after a collision, because the proposal then needs a leader. */
   fast?: boolean;
-  /** It is for slot 0, and needs no leader. */
+  /** Whether the proposal is a decree: a value for slot 0, which needs no leader. */
   readonly isDecree: boolean;
   /** Why a FAST proposal went to a leader. */
   path?: Path;
-  /** It was answered, or its caller gave up: any part that still holds it drops it. */
+  /** Whether the proposal has been answered, perhaps with a timeout. Any queue that still holds it drops it. */
   done: boolean;
   readonly since: number;
   deadline: number;
-  /** The peer that forwarded it, with that peer's number for it. Undefined if a client sent it. */
+  /** The peer that forwarded the proposal, and that peer's id for it. Undefined if a client sent it directly. */
   readonly via: { readonly peer: number; readonly id: number; readonly incarnation: string } | undefined;
-  /** Its progress is reported to its caller. */
+  /** Whether the caller gets progress reports. */
   readonly progress: boolean;
-  /** See `Accept`. */
+  /** The learners that wait for the votes; see `Accept.awaitedBy`. */
   readonly awaitedBy: number | undefined;
-  // The rest is for people, and decides nothing.
+  // The remaining fields are reported in the history and in traces.
   readonly protocol: 'basic' | 'multi' | 'fast';
-  /** The value of `retry` when it came. */
+  /** The value that `retry` had when the proposal arrived. */
   readonly cameAsRetry: boolean;
-  /** The last slot from which on it was sent from here, and the one before; −1 for none. */
+  /**
+   * The first slot in which this proposer last sent the proposal, and the one of the attempt before that; −1 for none.
+   */
   lastSlot: number;
   earlierSlot: number;
-  /** How often it was sent from here, to acceptors or to a leader. */
+  /** How many times this proposer has sent the proposal, to acceptors or to a leader. */
   rounds: number;
 }
 
@@ -165,25 +177,33 @@ export type ProposerEvent =
       readonly log: string;
       readonly entries: Batch;
       readonly protocol: 'basic' | 'multi' | 'fast';
-      /** It is a decree: the value of slot 0. A Basic proposal always is one, a Multi proposal never. */
+      /**
+       * Whether the proposal is a decree, the value of slot 0. A Basic proposal always is, and a Multi proposal never
+       * is.
+       */
       readonly decree?: boolean;
       readonly retry: boolean;
       readonly timeoutMs: number;
       /** Report its progress to its caller. Default false. */
       readonly progress?: boolean;
       readonly awaitedBy?: number | undefined;
-      /** The role refuses it. It passes through only to end like every other proposal. */
+      /**
+       * Set if the role has already refused the proposal. It is posted anyway, so that it is answered and recorded like
+       * any other.
+       */
       readonly refusal?: Refused | undefined;
     }
-  /** The caller is gone. The proposal ends with the next tick, as if its time were over. */
+  /** The caller has gone. The proposal expires at the next tick. */
   | { readonly kind: 'cancel'; readonly token: number }
   /** `from` is the acceptor's position in the configuration. */
   | { readonly kind: 'acceptor'; readonly from: number; readonly message: FromAcceptor }
   | { readonly kind: 'acceptor-up'; readonly acceptor: number }
   | { readonly kind: 'acceptor-down'; readonly acceptor: number }
-  /** `isMadeHere`: the shell made the message, because the peer could not be reached. */
+  /**
+   * A message from another proposer. `isMadeHere` marks a reply that the role made up because the peer was unreachable.
+   */
   | { readonly kind: 'peer'; readonly from: number; readonly message: PeerMessage; readonly isMadeHere?: true }
-  /** The stream to a peer broke; `refused`: no process listens there. */
+  /** The stream to a peer broke. `refused` is true if the connection was refused, so that no process listens there. */
   | { readonly kind: 'peer-down'; readonly peer: number; readonly refused: boolean }
   /** Another proposer joined the list of proposers, or left it. */
   | { readonly kind: 'peer-listed' | 'peer-forgotten'; readonly peer: number }
@@ -195,41 +215,45 @@ export type ProposerEvent =
       readonly next: number;
       readonly admission: Admission | undefined;
     }
-  /** A learner says, instead of its session table, that the log was ended. */
+  /** A learner that was asked for the session table reports that the log was ended. */
   | { readonly kind: 'log-ended'; readonly log: string }
-  /** The answer to `read-slot`; the entry is undefined when no learner could say. */
+  /** The result of `read-slot`. `entry` is undefined if no learner could supply it. */
   | { readonly kind: 'slot'; readonly log: string; readonly slot: number; readonly entry: Uint8Array | undefined }
   | { readonly kind: 'finish'; readonly log: string; readonly from: number; readonly to: number }
   /** An operator moves the leadership of a log. */
   | { readonly kind: 'move'; readonly token: number; readonly log: string; readonly to: number }
-  /** R17: the acceptors are others from now on. Events before this one are of the configuration before. */
+  /** R17: a new configuration of acceptors takes effect. Earlier events belong to the previous configuration. */
   | { readonly kind: 'configured'; readonly quorum: QuorumSystem }
-  /** Resign from all logs and hand them over; ends in `drained`. */
+  /** Resign from all logs and hand them over. The `drained` effect reports completion. */
   | { readonly kind: 'drain' }
   /**
-   * The members are slow. From now on, answers may take `roundMs` longer than the options say, and heartbeats
-   * `silenceMs`.
+   * Extends the timeouts because other members are slow: by `roundMs` for replies, and by `silenceMs` for heartbeats.
    */
   | { readonly kind: 'slack'; readonly roundMs: number; readonly silenceMs: number }
   | { readonly kind: 'tick' }
-  /** The inbox is empty: the values that have gathered can be sent. */
+  /** The inbox is empty, so the queued values can be sent as batches. */
   | { readonly kind: 'turn' };
 
 export type ProposerEffect =
-  /** To one acceptor, by its position in the configuration; undefined for all: encoded once. */
+  /**
+   * Send to the acceptor at position `to`, or to all acceptors if `to` is undefined. A broadcast is encoded only once.
+   */
   | { readonly kind: 'to-acceptor'; readonly to: number | undefined; readonly message: ToAcceptor }
   | { readonly kind: 'to-peer'; readonly to: number; readonly message: PeerMessage }
   | { readonly kind: 'answer'; readonly token: number; readonly answer: Answer }
-  /** For people: a proposal has its answer, at the client or at the proposer that forwarded it. */
+  /**
+   * A proposal was answered, to its client or to the proposer that forwarded it. Used only for the history and traces.
+   */
   | { readonly kind: 'ended'; readonly proposal: Proposal; readonly answer: Answer }
-  /** For people: the progress of a proposal whose caller asked for it. */
+  /** A progress report for a caller that asked for them. */
   | { readonly kind: 'progress'; readonly token: number; readonly progress: Progress }
   /** Get the session table of a log that is applied at least up to the slot, from any learner. */
   | { readonly kind: 'load-sessions'; readonly log: string; readonly slot: number }
   /** Get the entry of a slot that the acceptors no longer hold, from any learner. */
   | { readonly kind: 'read-slot'; readonly log: string; readonly slot: number }
   /**
-   * R17: messages to acceptors before this effect are for the configuration before, and those after it for the new one.
+   * R17: marks the switch of configuration. Earlier `to-acceptor` effects are for the old acceptors, and later ones for
+   * the new.
    */
   | { readonly kind: 'configured' }
   /** All led logs are handed over, nothing is in flight. */
@@ -238,25 +262,28 @@ export type ProposerEffect =
 
 export interface Context {
   readonly self: Owner;
-  /** Replaced on `slack`: do not keep it. */
+  /** The `slack` event replaces this object, so do not cache it. */
   options: ProposerOptions;
-  /** Replaced on `configured`, when all that was made with it is dropped. */
+  /** The `configured` event replaces this object, and drops all state that was built with the old one. */
   quorum: QuorumSystem;
   /** The entry that fills a free slot below a voted slot. */
   readonly noOp: Uint8Array;
   now: number;
   random: number;
-  /** The rounds that this start used: two attempts in one log can never share a ballot (R2). */
+  /** The rounds that this incarnation has used, so that two attempts in one log never share a ballot (R2). */
   readonly usedRounds: Rounds;
-  /** Positions of the acceptors that are known not to be connected. All others are taken to be connected. */
+  /** Bit mask of the acceptors that are known to be disconnected. All others are assumed to be connected. */
   down: number;
-  /** This proposer is shutting down: it takes nothing new, and leads only what no other proposer can lead. */
+  /**
+   * Whether this proposer is shutting down. It then accepts no new proposals, and leads a log only if no other proposer
+   * can.
+   */
   isDraining: boolean;
   /** Proposals that wait for their answer, by token. */
   readonly pending: BusyMap<Proposal>;
   /** How many pending proposals report their progress. */
   watched: number;
-  /** Logs that could not go on here when they were last tried, and why. */
+  /** The logs whose last attempt at this proposer hit a broken rule, each with the reason. */
   readonly stopped: Map<string, string>;
   /** The effects of the present step. */
   readonly out: ProposerEffect[];
@@ -285,7 +312,7 @@ export function createContext(
   };
 }
 
-/** A ballot that this proposer never used in the log, above every one that it has heard of. */
+/** Returns a ballot that this proposer has never used in the log, above every ballot that it has seen there. */
 export function freshBallot(ctx: Context, log: string, received: HighestRound): Ballot {
   return ballotIn(ctx.usedRounds.next(log, received.greatest), ctx.self, CLASSIC);
 }
@@ -298,7 +325,9 @@ export function note(ctx: Context, n: Note): void {
   ctx.out.push({ kind: 'note', note: n });
 }
 
-/** Gives a page of a promise to its phase 1. */
+/**
+ * Passes one page of a promise to `phase1`. A promise that exceeds the size limit is reported in a note and ignored.
+ */
 export function addPromisePage(
   ctx: Context,
   phase1: Phase1,
@@ -313,24 +342,26 @@ export function addPromisePage(
 }
 
 /**
- * Whether the acceptors outside of the excluded set are enough to choose a value: those that were asked for votes must
- * still give them, those that were asked for promises must give both.
+ * Whether the acceptors outside the bit mask `excluded` can still choose a value. In phase 2 they must form a phase-2
+ * quorum; in phase 1, a quorum of both phases.
  */
 export function isReachable(quorum: QuorumSystem, phase: 1 | 2, excluded: number): boolean {
   const rest = ((1 << quorum.size) - 1) & ~excluded;
   return quorum.isPhase2(rest) && (phase === 2 || quorum.isPhase1(rest));
 }
 
-/** A random wait that grows: the nth wait is drawn from (0, min · 2^n], at most max. */
+/**
+ * Returns a randomized exponential backoff: the nth delay is drawn from about (0, min · 2^n], capped at the maximum.
+ */
 export function backoffMs(ctx: Context, attempt: number): number {
   const { backoffMsMin, backoffMsMax } = ctx.options;
   return Math.ceil(ctx.random * Math.min(backoffMsMax, backoffMsMin * 2 ** Math.min(attempt, 16))) + 1;
 }
 
-/** Stopped logs that are remembered for people. */
+/** Maximum number of stopped logs that are remembered for status reports. */
 const STOPPED_MAX = 1_000;
 
-/** Remembers that a log cannot go on here, and says so once. */
+/** Records that a log is stopped at this proposer, and emits a note the first time. */
 export function noteStopped(ctx: Context, log: string, why: string): void {
   if (!ctx.stopped.has(log)) note(ctx, { kind: 'stopped', log, why });
   ctx.stopped.set(log, why);

@@ -19,7 +19,7 @@ interface Decree {
   readonly watched: WatchedDecree;
 }
 
-/** What an answer says about a decree besides its value. */
+/** The details of how a decree was chosen, which its answer includes. */
 type How = Partial<{ readonly ballot: Ballot } & Pick<Extract<Answer, { kind: 'chosen' }>, 'path' | 'rounds'>>;
 
 export class Decrees {
@@ -36,7 +36,7 @@ export class Decrees {
     return this.#decrees.has(log);
   }
 
-  /** What the decree of a log waits for; undefined if there is none. */
+  /** Returns what the log's decree is waiting for, or undefined if none is in progress. */
   waitOf(log: string): Wait | undefined {
     if (this.#decrees.has(log)) return 'decree-quorum';
     return this.#awaitingSlot.has(log) ? 'decree-value' : undefined;
@@ -46,12 +46,13 @@ export class Decrees {
     const { log, entries } = proposal;
     const known = this.#decrees.get(log);
     if (known !== undefined) {
-      // The value that this attempt has chosen is the answer to all proposals that come in the meantime.
+      // An attempt is already running. Whatever value it gets chosen also answers this proposal.
       known.waiting.push(proposal);
       return;
     }
     const waiting = [proposal];
-    // The value of a proposal that still waits when the attempt sends it. (A value at ballot zero is sent now.)
+    // Pick the value only when the attempt sends it, from a proposal that has not expired by then. (A fast attempt
+    // sends its value at ballot zero immediately.)
     const current = (): Uint8Array => (waiting.find((each) => !each.done) ?? waiting[0] ?? proposal).entries.first;
     const attempt =
       protocol === 'fast'
@@ -62,7 +63,7 @@ export class Decrees {
     this.#settle(log, decree);
   }
 
-  /** False when the answer is not for an attempt of these. */
+  /** Handles an acceptor's reply. Returns false if the reply is not for a running decree. */
   onAcceptor(acceptor: number, message: FromAcceptor): boolean {
     const decree = this.#decrees.get(message.log);
     if (decree === undefined || !deliver(decree.attempt, acceptor, message)) return false;
@@ -78,7 +79,7 @@ export class Decrees {
     }
   }
 
-  /** Looks at what became of an attempt, after it may have moved. */
+  /** Checks an attempt after an event, and answers its proposals if it has a result. */
   #settle(log: string, { attempt, waiting }: Decree): void {
     if (attempt.sent) for (const proposal of waiting) proposal.sent = true;
     if (attempt.result === undefined) return;
@@ -101,22 +102,23 @@ export class Decrees {
     for (const log of [...this.#decrees.keys(), ...this.#awaitingSlot.keys()]) this.drop(log);
   }
 
-  /** Drops proposals whose time is up, and attempts for which none is left. */
+  /** Drops expired proposals, and attempts that have no proposal left. */
   expire(): void {
     const { now } = this.#ctx;
     for (const [log, { waiting }] of this.#decrees) {
-      // R15: a proposal that was refused with outcome none must not be sent later, when the attempt goes on for others.
+      // R15: remove expired proposals from the list. They may have been refused with outcome `none`, so the attempt
+      // must never send them.
       const left = waiting.filter((proposal) => proposal.deadline > now);
       const [first] = waiting.splice(0, waiting.length, ...left);
-      // R14: the attempt holds the value of the first, which no limit counts any more. So the others start over if it
-      // is large.
+      // R14: the attempt holds the first proposal's value, which no memory limit counts once that proposal has expired.
+      // If the value is large, restart the attempt with the remaining proposals.
       if (left.length > 0 && (first === left[0] || (first?.entries.first.length ?? 0) <= SMALL_VALUE_BYTES)) continue;
       this.#decrees.delete(log);
       // Start with the value that expires last; otherwise the next expiry would end the new attempt, too.
       left.sort((a, b) => b.deadline - a.deadline);
       for (const proposal of left) this.propose(proposal, proposal.protocol === 'fast' ? 'fast' : 'basic');
     }
-    // A read for which nobody waits may never be answered.
+    // Drop expired proposals that wait for `read-slot`, because the read may never complete.
     dropDone(this.#awaitingSlot);
   }
 

@@ -1,6 +1,6 @@
 /**
- * Which proposers are alive, and which logs they lead, as far as heartbeats tell. Safety does not depend on it: a wrong
- * guess costs a message.
+ * Tracks, from heartbeats, which proposers are alive and which logs they lead. Safety does not depend on it: a wrong
+ * guess only costs a message.
  */
 import { beatOf } from '../../base/ticker.ts';
 import { formatBallot, sameBallot, type Ballot } from '../ballot.ts';
@@ -14,16 +14,25 @@ interface Peer {
   isPreferred: boolean;
   incarnation: string;
   heartbeatAt: number;
-  /** After this long without a heartbeat it counts as dead. Drawn again each time that it comes back. Milliseconds. */
+  /**
+   * Milliseconds without a heartbeat after which the peer counts as dead. A new random value is drawn each time the
+   * peer comes back.
+   */
   silenceMs: number;
   readonly led: Map<string, Ballot>;
   ledDigest: number;
-  /** When it was last asked for all that it leads. It is not asked again before the answer can have come. */
+  /**
+   * When the peer was last asked for the complete list of its logs. It is not asked again until that request has timed
+   * out.
+   */
   askedAt: number;
 }
 
 export class Election {
-  /** While this is true, this proposer is first in line for logs, together with the peers that say the same of themselves. */
+  /**
+   * Whether this proposer is in the preferred zone and able to lead. Logs without a leader go to preferred proposers if
+   * any is alive.
+   */
   isPreferred = false;
   readonly #ctx: Context;
   readonly #peers = new Map<number, Peer>();
@@ -31,7 +40,7 @@ export class Election {
   #ledDigest = 0;
   #added: LedLog[] = [];
   #removed: string[] = [];
-  /** The period in which the last heartbeat was sent. */
+  /** The number of the heartbeat period in which the last heartbeat was sent. */
   #beat = -1;
   #lateMs = 0;
 
@@ -40,7 +49,7 @@ export class Election {
     for (const id of peers) this.add(id);
   }
 
-  /** Adds a proposer to the list. It counts as alive after its first heartbeat. */
+  /** Adds a peer. It counts as alive only after its first heartbeat. */
   add(id: number): void {
     if (id === this.#ctx.self.proposer || this.#peers.has(id)) return;
     this.#peers.set(id, {
@@ -68,18 +77,18 @@ export class Election {
     return proposer === this.#ctx.self.proposer || this.#peers.get(proposer)?.alive === true;
   }
 
-  /** The live peer that says it leads the log. */
+  /** Returns the live peer that claims to lead the log, if any. */
   ledBy(log: string): number | undefined {
     for (const peer of this.#peers.values()) if (peer.alive && peer.led.has(log)) return peer.id;
     return undefined;
   }
 
-  /** The ballot at which a peer says that it leads the log. */
+  /** Returns the ballot at which a peer claims to lead the log, if it does. */
   ballotOf(proposer: number, log: string): Ballot | undefined {
     return this.#peers.get(proposer)?.led.get(log);
   }
 
-  /** Tells a leader of the peers that say that they lead its log. */
+  /** Calls `leader.onClaim` for each peer that claims to lead the same log. */
   passClaimsTo(leader: { readonly log: string; onClaim(peer: number, ballot: Ballot): void }): void {
     for (const { id, led } of this.#peers.values()) {
       const ballot = led.get(leader.log);
@@ -87,7 +96,9 @@ export class Election {
     }
   }
 
-  /** The live proposer that is first in line for a log without a leader. `without`: another one than this proposer. */
+  /**
+   * Returns the live proposer that should campaign for a log without a leader. Pass `'self'` to exclude this proposer.
+   */
   first(log: string, without?: 'self'): number | undefined {
     const live: Pick<Peer, 'id' | 'isPreferred'>[] = [...this.#peers.values()].filter((peer) => peer.alive);
     if (without === undefined) live.push({ id: this.#ctx.self.proposer, isPreferred: this.isPreferred });
@@ -127,14 +138,16 @@ export class Election {
     }
   }
 
-  /** This proposer leads nothing any more. One message tells each peer, however many logs it led. */
+  /**
+   * Records that this proposer leads no log any more. Each peer gets a single message, however many logs there were.
+   */
   clearLed(): void {
     this.#led.clear();
     [this.#ledDigest, this.#added, this.#removed] = [0, [], []];
     for (const peer of this.#peers.values()) this.#sendLedChange(peer.id, true, [], []);
   }
 
-  /** Tells the peers which logs this proposer began or ceased to lead since the last time. */
+  /** Sends the peers the logs that this proposer has begun or ceased to lead since the last call. */
   announce(): void {
     if (this.#added.length === 0 && this.#removed.length === 0) return;
     for (const peer of this.#peers.values()) this.#sendLedChange(peer.id, false, this.#added, this.#removed);
@@ -162,7 +175,7 @@ export class Election {
     );
   }
 
-  // ── what the peers say ─────────────────────────────────────────────────────────────────────────────────────────────
+  // ── messages from peers ────────────────────────────────────────────────────────────────────────────────────────────
 
   onHeartbeat(message: Heartbeat): void {
     const peer = this.#peers.get(message.proposer);
@@ -204,7 +217,7 @@ export class Election {
     note(this.#ctx, { kind: 'peer', proposer: peer.id, change: 'up' });
   }
 
-  /** The stream to a peer broke, and no process listens there. Returns the logs that it led. */
+  /** Marks a peer as dead because its address refuses connections. Returns the logs that it led. */
   onRefused(id: number): LedLog[] {
     const peer = this.#peers.get(id);
     return peer?.alive === true ? this.#silent(peer, 'refused') : [];
@@ -221,7 +234,10 @@ export class Election {
 
   // ── time ───────────────────────────────────────────────────────────────────────────────────────────────────────────
 
-  /** A peer may turn out to be silent before the next heartbeat is due. */
+  /**
+   * Whether a live peer could reach its silence timeout within one heartbeat interval, so that frequent ticks are
+   * needed.
+   */
   get missesHeartbeat(): boolean {
     const { now, options } = this.#ctx;
     for (const { alive, heartbeatAt: heardAt, silenceMs } of this.#peers.values())
@@ -255,14 +271,14 @@ export class Election {
   }
 
   /**
-   * The members are overloaded, so heartbeats may be this much later. Taking over all logs of a live peer would add to
-   * the load.
+   * Extends the silence timeout by `ms` because the members are overloaded. Taking over all logs of a peer that is only
+   * slow would add to the load.
    */
   allowLate(ms: number): void {
     this.#lateMs = ms;
   }
 
-  /** This process stood still, so the silence of the others proves nothing. */
+  /** Restarts every peer's silence timeout. This process was paused, so the lack of heartbeats proves nothing. */
   onPause(): void {
     for (const peer of this.#peers.values()) peer.heartbeatAt = this.#ctx.now;
   }
@@ -279,15 +295,18 @@ function ledHash(log: string, ballot: Ballot): number {
   return hash32(`${log}@${formatBallot(ballot)}`) | 0;
 }
 
-/** The question may be lost, so it is repeated. An unreachable acceptor must not keep that up for ever. */
+/**
+ * Maximum number of times that a leader repeats its check of a claim. Messages can be lost, but an unreachable acceptor
+ * must not cause endless repeats.
+ */
 const REPEATS_MAX = 3;
 
 /**
- * What peers claim about a log that this proposer leads, and the question that its leader asks the acceptors about
- * that.
+ * Tracks the claims of peers to a log that this proposer leads. For each new claim, the leader asks the acceptors
+ * whether it has been deposed.
  */
 export class Claims {
-  /** By peer: its last claim about which the acceptors were asked. */
+  /** For each peer, the last claimed ballot that was checked with the acceptors. */
   readonly #last = new Map<number, Ballot>();
   #question: { askedAt: number; repeats: number; answered: number } | undefined;
 
@@ -295,10 +314,11 @@ export class Claims {
     return this.#question !== undefined;
   }
 
-  /** True if the claim is new: the caller then asks all acceptors. */
+  /** Records a claim. Returns true if it is new, in which case the caller must ask all acceptors. */
   add(peer: number, ballot: Ballot, now: number): boolean {
     const last = this.#last.get(peer);
-    // A claim below the peer's last one is new, too: its ballots can fall after a restart, and in a new configuration.
+    // A lower ballot than the peer's last claim also counts as new: ballots can fall after a restart or in a new
+    // configuration.
     if (last !== undefined && sameBallot(ballot, last)) return false;
     this.#last.set(peer, ballot);
     this.#question = { askedAt: now, repeats: 0, answered: 0 };
@@ -309,7 +329,7 @@ export class Claims {
     if (this.#question !== undefined) this.#question.answered |= 1 << acceptor;
   }
 
-  /** The connected acceptors that are to be asked again now. */
+  /** Returns the connected acceptors that have not replied in time and must be asked again. */
   onTick({ now, options, quorum, down }: Context): number[] {
     const question = this.#question;
     if (question === undefined || now - question.askedAt < 2 * options.timeoutMs) return [];

@@ -1,4 +1,4 @@
-/** Batches that were sent to the acceptors at one ballot, and are not known to be chosen: they are in flight. */
+/** A flight is a batch that was sent to the acceptors at one ballot and is not yet known to be chosen. */
 import { assert } from '../../base/assert.ts';
 import { Batch } from '../../base/batch.ts';
 import { LIMITS } from '../../base/limits.ts';
@@ -12,7 +12,7 @@ export interface Flight {
   readonly ballot: Ballot;
   readonly first: number;
   readonly batch: Batch;
-  /** Positions of the acceptors that voted for all of it. */
+  /** Bit mask of the acceptors that have voted for the whole batch. */
   voters: number;
   sentAt: number;
   readonly since: number;
@@ -22,12 +22,12 @@ export function flightEnd(flight: Flight): number {
   return flight.first + flight.batch.count;
 }
 
-/** An acceptor that takes fewer bytes in a millisecond counts as broken. */
+/** The lowest throughput expected of a working acceptor, in bytes per millisecond. */
 const BYTES_A_MS = 4_096;
 
 /**
- * Milliseconds that values in flight add to a time limit. Large values take long on a slow disk or link, and sending
- * them again too early only keeps the acceptors busier.
+ * Returns the milliseconds to add to a timeout for transferring these flights. Large values take long on a slow disk or
+ * link, and resending them too early only adds load on the acceptors.
  */
 export function transferMs(flights: readonly Flight[]): number {
   return Math.floor(bytesOf(flights) / BYTES_A_MS);
@@ -39,7 +39,7 @@ function bytesOf(flights: readonly Flight[]): number {
   return bytes;
 }
 
-/** Counts a vote for every batch that it covers. They are in the order of their slots. */
+/** Counts an acceptor's vote for every flight that it fully covers. `flights` must be in slot order. */
 export function countVote(ctx: Context, flights: readonly Flight[], acceptor: number, vote: Accepted): void {
   const end = vote.first + vote.count;
   for (const flight of flights) {
@@ -84,9 +84,9 @@ export function* portions(batch: Batch, valuesMax: number, bytesMax: number): It
 }
 
 /**
- * What a new leader proposes for what phase 1 found. A free slot lies below a voted one, so it takes a no-op and
- * nothing else. Only batches that fit into one Accept are joined, and `found` is emptied on the way: a copy of
- * everything would double the memory (R14).
+ * Yields the batches that a new leader must propose for the slots that phase 1 found. A free slot lies below a voted
+ * one, so it gets a no-op. R14: values are joined only up to the size of one Accept, and `found` is emptied on the way,
+ * because copying everything at once would double the memory.
  */
 export function* portionsOf(ctx: Context, log: string, found: Found[]): Iterable<Batch> {
   const { batchValuesMax, batchBytesMax } = ctx.options;
@@ -111,8 +111,8 @@ export function* portionsOf(ctx: Context, log: string, found: Found[]): Iterable
 }
 
 /**
- * Votes to ask for again, from slot `first` on. They go in as few messages as the limits of one Accept allow, however
- * many votes they come from: an acceptor may have to look up in its journal what it voted for in the slots of each.
+ * Creates the flights that propose `batches` from slot `first` on, in as few Accepts as the limits allow. Each Accept
+ * may cost an acceptor a journal read for its earlier votes in those slots.
  */
 export function newFlights(ctx: Context, ballot: Ballot, first: number, batches: readonly Batch[]): Flight[] {
   const { now, options } = ctx;
@@ -125,17 +125,22 @@ export function newFlights(ctx: Context, ballot: Ballot, first: number, batches:
 }
 
 export interface LeaderFlight extends Flight {
-  /** Those whose entries it holds; undefined for no-ops and for what an earlier leader proposed. */
+  /**
+   * The proposals whose entries are in the batch. Undefined for no-ops and for values recovered from an earlier leader.
+   */
   readonly proposals: readonly Proposal[] | undefined;
 }
 
-/** Of one log, however long the pipeline is. The next leader gets these votes in promises, which have a limit (R14). */
+/**
+ * R14: maximum bytes in flight for one log, whatever the pipeline depth. The next leader receives these votes in
+ * promises, whose size is limited.
+ */
 const OPEN_BYTES_MAX = 128 * 1024 * 1024;
 
 /** Approximate memory of a proposal, besides its entries. */
 const PROPOSAL_BYTES = 512;
 
-/** What a leader has in flight: every slot from the first that is not known to be chosen up to the next free one. */
+/** The flights of a leader. They cover every slot from the watermark up to the next free slot. */
 export class LeaderFlights {
   readonly #ctx: Context;
   readonly #ballot: Ballot;
@@ -152,7 +157,7 @@ export class LeaderFlights {
     this.#progressAt = ctx.now;
   }
 
-  /** All slots below are chosen. */
+  /** All slots below this one are chosen. */
   get watermark(): number {
     return this.#watermark;
   }
@@ -177,17 +182,20 @@ export class LeaderFlights {
     return this.#all.length < pipeline && this.#next + batchValuesMax <= this.#watermark + LIMITS.slotsAheadMax;
   }
 
-  /** For how long nothing was chosen, although something is in flight. Milliseconds. */
+  /** Milliseconds for which flights have been pending without any being chosen; 0 if nothing is in flight. */
   get stuckMs(): number {
     return this.isEmpty ? 0 : this.#ctx.now - this.#progressAt;
   }
 
-  /** For how long nothing was in flight. Milliseconds. */
+  /** Milliseconds for which nothing has been in flight. */
   get restMs(): number {
     return this.isEmpty ? this.#ctx.now - this.#progressAt : 0;
   }
 
-  /** The memory of the proposals in flight that nobody waits for any more. The batch has a copy of each entry. */
+  /**
+   * The memory, in bytes, of expired proposals that are still in flight. Entries count twice, because the batch holds a
+   * copy.
+   */
   get abandonedBytes(): number {
     const abandoned = this.#all.flatMap(({ proposals = [] }) => proposals.filter(({ done }) => done));
     return abandoned.reduce((sum, { entries }) => sum + 2 * entries.bytes.length + PROPOSAL_BYTES, 0);
@@ -204,7 +212,7 @@ export class LeaderFlights {
     return flight;
   }
 
-  /** The batches that were last sent `resendMs` ago or earlier. They count as sent now. */
+  /** Returns the flights that were last sent at least `resendMs` ago, and marks them as sent now. */
   dueAgain(resendMs: number): LeaderFlight[] {
     const { now } = this.#ctx;
     const due = this.#all.filter(({ sentAt }) => now - sentAt >= resendMs);
@@ -212,7 +220,7 @@ export class LeaderFlights {
     return due;
   }
 
-  /** Takes the lowest batch if it is chosen; all slots below are (R9). */
+  /** Removes and returns the lowest flight if a quorum has voted for it (R9). Flights thus complete in slot order. */
   takeChosen(): LeaderFlight | undefined {
     const lowest = this.#all[0];
     if (lowest === undefined || !this.#ctx.quorum.isPhase2(lowest.voters)) return undefined;
@@ -222,7 +230,7 @@ export class LeaderFlights {
     return lowest;
   }
 
-  /** What holds between two steps. */
+  /** Asserts the invariants that hold between two steps. */
   checkInvariants(): void {
     const { quorum, options } = this.#ctx;
     let slot = this.#watermark;

@@ -1,4 +1,7 @@
-/** Proposals that this proposer gave to another one, which leads their log or may come to. */
+/**
+ * Tracks the proposals that this proposer has forwarded to the leader of their log, or to the proposer expected to lead
+ * it.
+ */
 import { BusyMap } from '../../base/busy-map.ts';
 import type { Forward, Forwarded, ForwardedProgress } from '../peers.ts';
 import { reportProgress } from './proposals.ts';
@@ -6,21 +9,24 @@ import { note, type Context, type Proposal } from './context.ts';
 
 export interface Outgoing {
   readonly proposal: Proposal;
-  /** Something else had left this proposer before: a peer that hands it back untouched does not change that. */
+  /**
+   * The value of `proposal.sent` before this forwarding. It is restored if the peer returns the proposal without having
+   * proposed it.
+   */
   readonly wasSent: boolean;
   readonly peer: number;
   readonly at: number;
 }
 
 /**
- * A peer keeps a proposal for so many timeouts at most. It is taken back after two, and the peer is not told: it would
- * keep its copy until the client's deadline, which may be days away.
+ * Caps the deadline of a forwarded proposal, in round timeouts. This proposer takes a proposal back after two timeouts
+ * without notifying the peer, which would otherwise keep its copy until the client's deadline, possibly for days.
  */
 const FORWARD_TIMEOUTS_MAX = 10;
 
 export class Forwarding {
   readonly #ctx: Context;
-  /** By the number that each sending has for the peer. */
+  /** Keyed by the id of the Forward message. */
   readonly #outgoing = new BusyMap<Outgoing>();
   #nextId = 1;
 
@@ -48,7 +54,7 @@ export class Forwarding {
       awaitedBy: proposal.awaitedBy,
     };
     this.#outgoing.add(id, { proposal, wasSent: proposal.sent, peer: to, at: ctx.now });
-    // R15: until the peer answers, it may have proposed it.
+    // R15: the peer may propose the value, so the outcome is unknown until the peer replies.
     proposal.sent = true;
     proposal.rounds++;
     ctx.out.push({ kind: 'to-peer', to, message });
@@ -62,19 +68,21 @@ export class Forwarding {
     if (outgoing !== undefined) reportProgress(this.#ctx, outgoing.proposal, progress);
   }
 
-  /** The sending that a peer answers; undefined when the answer has come too late. */
+  /** Removes and returns the forwarded proposal that a reply is for. Returns undefined if the reply came too late. */
   take(message: Forwarded): Outgoing | undefined {
-    // An answer to an earlier start of this proposer: its ids may be the same, its proposals are not.
+    // Ignore a reply to an earlier incarnation of this proposer, which used the same ids for other proposals.
     if (message.incarnation !== this.#ctx.self.incarnation) return undefined;
-    // Nothing is found for a sending that was taken back: a later sending of the proposal has, or gets, the answer that
-    // counts (R12).
+    // There is no entry if the proposal was taken back. Its retry gets the answer instead (R12).
     const outgoing = this.#outgoing.get(message.id);
     if (outgoing === undefined) return undefined;
     this.#outgoing.delete(message.id);
     return outgoing.proposal.done ? undefined : outgoing;
   }
 
-  /** Takes proposals back from peers. They may have been proposed there, so they go on as retries. */
+  /**
+   * Takes back the forwarded proposals that match `which`. The peer may have proposed them, so they continue as
+   * retries.
+   */
   takeBack(which: (outgoing: Outgoing) => boolean): Proposal[] {
     const back: Proposal[] = [];
     for (const [id, outgoing] of this.#outgoing) {
@@ -87,13 +95,13 @@ export class Forwarding {
     return back;
   }
 
-  /** The proposals that peers have now. */
+  /** Returns the proposals that are currently forwarded to peers. */
   proposals(): Set<Proposal> {
     return new Set([...this.#outgoing.values()].map(({ proposal }) => proposal));
   }
 }
 
-/** It was proposed, or may have been: what follows is a retry. */
+/** Marks a proposal that may have been proposed, so that any further attempt is a retry. */
 export function markSent(proposal: Proposal): void {
   proposal.sent = true;
   proposal.retry = true;

@@ -1,6 +1,6 @@
 /**
- * Slots that have votes, but too few for a learner to know what is chosen. It asks a proposer to finish them. The
- * leader of the log sends them again (`LeaderGapFill`); where no proposer leads, a Basic round has them chosen.
+ * Handles a learner's request to finish slots that have votes, but too few to show what is chosen. If the log has a
+ * leader, the request goes to that leader (`LeaderGapFill`). Otherwise a Basic Paxos round gets the slots chosen.
  */
 import type { FromAcceptor } from '../messages.ts';
 import type { Finish } from '../peers.ts';
@@ -9,14 +9,14 @@ import type { Election } from './election.ts';
 import { Round } from './round.ts';
 import type { Context } from './context.ts';
 
-/** Slots that one round finishes, and rounds that finish at once. */
+/** Maximum number of slots that one round finishes, and of rounds that run at the same time. */
 const SLOTS_MAX = 1_000;
 const ROUNDS_MAX = 16;
 
 export class GapFill {
   readonly #ctx: Context;
   readonly #election: Election;
-  /** By log. */
+  /** The running round of each log. */
   readonly #rounds = new Map<string, Round>();
 
   constructor(ctx: Context, election: Election) {
@@ -25,8 +25,8 @@ export class GapFill {
   }
 
   /**
-   * Finishes slots of a log that this proposer does not lead: at its leader, if another proposer leads it. `isBusy`:
-   * this proposer has another attempt under way there, which is not to be disturbed.
+   * Finishes slots of a log that this proposer does not lead, or passes the request to the log's leader. `isBusy` means
+   * that this proposer has another attempt running in the log, which a new round would preempt.
    */
   finish({ log, from, to }: Finish, isBusy: boolean): void {
     const other = this.#election.ledBy(log);
@@ -40,7 +40,7 @@ export class GapFill {
     this.#ctx.out.push({ kind: 'to-peer', to: leader, message: finish });
   }
 
-  /** False when the answer is not for a round of these. */
+  /** Handles an acceptor's reply. Returns false if the reply is not for one of these rounds. */
   onAcceptor(acceptor: number, message: FromAcceptor): boolean {
     const round = this.#rounds.get(message.log);
     if (round === undefined || !deliver(round, acceptor, message)) return false;

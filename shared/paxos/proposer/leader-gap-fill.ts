@@ -1,7 +1,7 @@
 /**
- * Slots for which a learner could not count a quorum of votes, finished by the leader of the log: it reads them again
- * at its own ballot and sends again what it finds there. These slots are chosen, so it never sends a value of its own
- * (R10).
+ * Lets a leader finish slots for which a learner could not count a quorum of votes. The leader repeats phase 1 for them
+ * at its own ballot, and proposes again the values that it finds. These slots are already chosen, so it never proposes
+ * a value of its own (R10).
  */
 import type { RangeMap } from '../../base/range-map.ts';
 import { sameBallot, type Ballot } from '../ballot.ts';
@@ -12,11 +12,17 @@ import { addPromisePage, note, type Context } from './context.ts';
 
 export type GapFillStep =
   | { readonly kind: 'waits' }
-  /** A promise holds no more than the slots below `to`: ask for these alone, the learner asks again for the rest. */
+  /**
+   * One page of a promise covers only the slots below `to`. Start over with just those; the learner will ask again for
+   * the rest.
+   */
   | { readonly kind: 'too-long'; readonly to: number }
-  /** Send these. */
+  /** The values were found, and the leader must send these flights. */
   | { readonly kind: 'found'; readonly flights: readonly Flight[] }
-  /** It sent some of these slots before, and finds no votes for that: only a new ballot may send them. */
+  /**
+   * The leader sent some of these slots before, but the promises show no votes at its ballot. Only a new ballot may
+   * send them again.
+   */
   | { readonly kind: 'spent' }
   | { readonly kind: 'over' };
 
@@ -30,7 +36,7 @@ export class LeaderGapFill {
   readonly #ctx: Context;
   readonly #log: string;
   readonly #phase1: Phase1;
-  /** What was found and sent again; undefined until enough acceptors have answered. */
+  /** The values that were found and sent again. Undefined until enough acceptors have replied. */
   #flights: readonly Flight[] | undefined;
 
   /** Finishes the slots [from, to) at the leader's ballot. */
@@ -44,8 +50,8 @@ export class LeaderGapFill {
   }
 
   /**
-   * The leader sent the slots from `start` on, and of those below, the ones in `finished`. What is to be sent now is
-   * added there.
+   * Handles one page of a promise. The leader has already sent all slots from `start` on, and the lower slots in
+   * `finished`. Any lower slots that must be sent now are added to `finished`.
    */
   onPromised(acceptor: number, page: Promised, start: number, finished: RangeMap<true>): GapFillStep {
     if (this.#flights !== undefined) return WAITS;
@@ -56,16 +62,18 @@ export class LeaderGapFill {
     if (from >= this.to) return OVER;
     const { ballot } = this.#phase1;
     const all = this.#phase1.choose(from, this.to);
-    // R2: what this leader sent has votes at its ballot. Answers without them are older than the votes, or the Accept
-    // was lost. They may bring another value for the same slot, if a higher ballot has chosen it since.
+    // R2: a slot that this leader has sent should have votes at its ballot. If the promises show none, they are older
+    // than the votes, or the Accept was lost. They may then report a different value, which a higher ballot has chosen
+    // since, and one ballot must never send two values for a slot.
     const others = all.filter((f) => f.ballot === undefined || !sameBallot(f.ballot, ballot));
     if (others.some((f) => finished.within(f.from, f.to).length > 0)) return this.#unfound({ kind: 'spent' });
-    // Nothing is sent, and the learner asks again.
+    // For slots from `start` on, send nothing. The learner will ask again.
     if (others.some((f) => f.to > start)) return this.#unfound(OVER);
-    // R10: a chosen slot is never taken for free. The acceptors outside the quorum may have its vote.
+    // R10: a chosen slot must never be treated as free. Wait for the acceptors outside the quorum, which may have its
+    // vote.
     if (others.some((f) => f.batch === undefined)) return WAITS;
     note(this.#ctx, { kind: 'reproposed', log: this.#log, first: from, count: this.to - from });
-    // Joined with the range before it, so that a long run takes one entry.
+    // Merge with the preceding range, so that a long run of slots takes one entry.
     if (from < start) finished.set(finished.rangeAt(from - 1)?.from ?? from, Math.min(this.to, start), true);
     this.#flights = newFlights(
       this.#ctx,
@@ -76,7 +84,7 @@ export class LeaderGapFill {
     return { kind: 'found', flights: this.#flights };
   }
 
-  /** Says so if it waited in vain for the acceptors outside the quorum. */
+  /** Emits a note if a quorum replied, but no acceptor reported the missing values before the timeout. */
   onTimeout(): void {
     if (this.#flights === undefined && this.#phase1.reached) this.#unfound(OVER);
   }
@@ -86,7 +94,7 @@ export class LeaderGapFill {
     return step;
   }
 
-  /** The slots that were sent, once all have their quorum. */
+  /** Counts a vote. Returns the range of slots that were sent again once all of them have a quorum. */
   onAccepted(acceptor: number, message: Accepted): ChosenAt | undefined {
     if (this.#flights === undefined) return undefined;
     countVote(this.#ctx, this.#flights, acceptor, message);

@@ -1,7 +1,7 @@
 /**
- * One log at one proposer, under Multi-Paxos: idle → asking → preparing → leading. A leader runs phase 1 once
- * (`Campaign`), then phase 2 for all slots that follow (`Phase2`). What it cannot send waits in its queue, from which
- * the proposer may also route it to another leader.
+ * Multi-Paxos for one log at one proposer: idle → asking (pre-vote) → preparing → leading. A leader runs phase 1 once
+ * (`Campaign`), then phase 2 for all later slots (`Phase2`). Proposals that cannot be sent yet wait in a queue, from
+ * which `Routing` may forward them to another leader.
  */
 import { assert, assertNever } from '../../base/assert.ts';
 import { Fifo } from '../../base/fifo.ts';
@@ -16,8 +16,8 @@ import { Phase2 } from './phase2.ts';
 import { freshBallot, note, sendTo, type Admission, type Context, type Proposal } from './context.ts';
 
 /**
- * A leader asks the acceptors, without effect, whether they would promise a new ballot before it gives up the one that it has. With
- * flexible quorums it can go on leading while no election would succeed.
+ * A pre-vote by a leader: before it abandons its ballot, it asks the acceptors whether they would promise a new one.
+ * With flexible quorums, a leader can keep working while too few acceptors are up for any election.
  */
 interface Poll {
   readonly purpose: 'resign' | 'higher ballot';
@@ -39,8 +39,8 @@ export class LogProposer {
   readonly #watched: Watched;
   #poll: Poll | undefined;
   /**
-   * Proposals timed out here. This object stays until the next campaign may begin, so that their retries know of the
-   * failed ones.
+   * Set when queued proposals have timed out. This object then stays until the next campaign may begin, so that the
+   * clients' retries find the record of failed campaigns.
    */
   #expectsRetries = false;
 
@@ -66,17 +66,17 @@ export class LogProposer {
     return this.#phase2 !== undefined;
   }
 
-  /** Leads, and takes new proposals. */
+  /** Whether this proposer leads the log and is not resigning. */
   get isServing(): boolean {
     return this.#phase2 !== undefined && !this.#phase2.isResigning;
   }
 
-  /** It is to resign, and does as soon as it is certain that somebody could follow. */
+  /** Whether this leader was asked to resign and is still checking that a successor could be elected. */
   get isAskedToResign(): boolean {
     return this.#poll?.purpose === 'resign';
   }
 
-  /** When it began to lead; undefined while it does not. */
+  /** When this proposer began to lead the log, or undefined if it does not lead. */
   get since(): number | undefined {
     return this.#phase2?.since;
   }
@@ -85,21 +85,22 @@ export class LogProposer {
     return this.#phase2?.isResigning === true;
   }
 
-  /** Whether all that waits or is under way here was proposed FAST, and so needs no leader. */
+  /** Whether all proposals that are queued or in flight asked for Fast Paxos, and so need no leader. */
   get hasOnlyFast(): boolean {
     const isFast = (proposal: Proposal): boolean => proposal.fast === true;
     return this.#queue.toArray().every(isFast) && this.#phase2?.isOnly(isFast) !== false;
   }
 
   /**
-   * Time matters to it: it campaigns, leads with something under way, or remembers what the next campaign needs to
-   * know.
+   * Whether this object needs ticks: it is campaigning, has work in progress as leader, or holds state for the next
+   * campaign that expires with time.
    */
   get needsTick(): boolean {
     if (this.#phase2 !== undefined) return this.#phase2.needsTick || this.#poll !== undefined;
     const { isEager, ignoresGrace, mayBegin } = this.candidacy;
     if (this.#expectsRetries && !mayBegin) return true;
-    // If this proposer forgot its successor, it might campaign for the next proposal, and take the log back.
+    // Keep the record of a hand-over until it expires. Otherwise the next proposal could start a campaign that takes
+    // the log back.
     if (this.candidacy.successor !== undefined) return true;
     return this.#campaign !== undefined || this.#queue.length > 0 || isEager || ignoresGrace;
   }
@@ -120,12 +121,12 @@ export class LogProposer {
     return this.#phase2?.tableBytes !== undefined;
   }
 
-  /** Memory of its session table. */
+  /** The approximate memory of the log's session table, in bytes. */
   get tableBytes(): number {
     return this.#phase2?.tableBytes ?? 0;
   }
 
-  /** Values wait, or are in flight. */
+  /** Whether any proposal is queued or in flight. */
   get isBusy(): boolean {
     return this.#queue.length > 0 || this.#phase2?.hasFlights === true;
   }
@@ -143,7 +144,7 @@ export class LogProposer {
     return this.#phase2?.next ?? 0;
   }
 
-  /** Another proposer led at this ballot: a campaign begins above it. */
+  /** Records a ballot at which the log was led, so that the next campaign uses a higher one. */
   learn(ballot: Ballot): void {
     this.#highestRound.observe(ballot);
   }
@@ -159,7 +160,7 @@ export class LogProposer {
     this.#campaign = new Campaign(this.#ctx, this.log, ballot, override, this.#highestRound);
   }
 
-  /** Looks whether the campaign is over, after something happened to it. */
+  /** Checks the campaign after an event, and acts on its result if it has one. */
   #endCampaign(campaign: Campaign): void {
     const { result, ballot, since } = campaign;
     if (result === undefined) return;
@@ -167,7 +168,8 @@ export class LogProposer {
     const ms = this.#ctx.now - since;
     note(this.#ctx, { kind: 'quorum', phase: 'prepare', protocol: 'multi', outcome, log: this.log, ballot, ms });
     if (result.kind === 'elected') {
-      // This throws if phase 1 found what stops the log. The campaign's ballot is then still known to `abandon`.
+      // The constructor throws `BrokenLog` if the promises violate a rule. Clear the campaign only afterwards, so that
+      // `abandon` can still resign its ballot.
       this.#phase2 = new Phase2(this.#ctx, this.log, result.phase1, campaign.sentAt, this.#watched);
       this.#campaign = undefined;
       return this.candidacy.onElected();
@@ -175,14 +177,14 @@ export class LogProposer {
     this.#campaign = undefined;
     const isRefusedBallot = result.outcome === 'rejected' && (result.reason ?? 'ballot') === 'ballot';
     this.candidacy.onCampaignFailed(campaign.ignoresGrace && isRefusedBallot);
-    // Otherwise what waits stays in the queue, and is routed on.
+    // Refuse the queued proposals if the acceptors lack space. After any other failure they stay queued for `Routing`.
     if (result.reason === 'logs') this.#refuseAll('logs');
     else if (result.isFull) this.#refuseAll('space');
   }
 
   // ── proposals ──────────────────────────────────────────────────────────────────────────────────────────────────────
 
-  /** Takes a proposal; it is sent when the pipeline takes it. */
+  /** Queues a proposal. It is sent when the pipeline has room. */
   enqueue(proposal: Proposal): void {
     this.#queue.push(proposal);
     if (!proposal.progress) return;
@@ -191,8 +193,8 @@ export class LogProposer {
   }
 
   /**
-   * The session table as a learner has it, with all slots below `next` applied; undefined when no learner could send
-   * one. True when it is taken.
+   * Offers the leader a learner's session table, which covers all slots below `next`. `admission` is undefined if no
+   * learner could send one. Returns whether the leader took the table.
    */
   onSessions(next: number, admission: Admission | undefined): boolean {
     const isTaken = this.#phase2?.onSessions(next, admission) === true;
@@ -201,12 +203,12 @@ export class LogProposer {
     return isTaken;
   }
 
-  /** Sends what has gathered until the pipeline is full. Called when the inbox is empty. */
+  /** Sends queued proposals until the pipeline is full. Called when the inbox is empty. */
   pump(): void {
     const full = this.#phase2?.fullFor;
     if (full !== undefined) this.#refuseAll(full);
     else this.#phase2?.pump(this.#queue);
-    // R14: what was answered without a vote may be followed by no tick.
+    // R14: no tick may follow to drop the proposals that were answered without being sent, so drop them now.
     if (!this.needsTick) this.#watched.dropDone();
   }
 
@@ -214,7 +216,7 @@ export class LogProposer {
     for (const proposal of this.#queue.drain()) refuse(this.#ctx, proposal, { kind: CAUSE_OF[reason] });
   }
 
-  /** All that waits here, for the proposer to send elsewhere. */
+  /** Removes and returns all queued proposals, so that the caller can send them elsewhere. */
   takeQueue(): Proposal[] {
     this.#watched.clear();
     return this.#queue.drain();
@@ -222,9 +224,9 @@ export class LogProposer {
 
   // ── answers of acceptors ───────────────────────────────────────────────────────────────────────────────────────────
 
-  /** False when the answer is not for this leader: another attempt in the log asked at that ballot (R2). */
+  /** Handles an acceptor's reply. Returns false if its ballot belongs to another attempt in this log (R2). */
   onAcceptor(acceptor: number, message: FromAcceptor): boolean {
-    // Whichever attempt was refused: the next campaign begins above what the acceptor promised.
+    // Record the acceptor's promise whichever attempt was rejected, so that the next campaign uses a higher ballot.
     if (message.kind === 'rejected') this.#highestRound.observe(message.promised);
     if (this.#poll !== undefined && sameBallot(this.#poll.ballot, message.ballot)) {
       if (message.kind === 'would-promise') this.#onWilling(this.#poll, acceptor);
@@ -271,28 +273,29 @@ export class LogProposer {
     this.#endCampaign(this.#campaign);
   }
 
-  /** A peer says that it leads the log at this ballot. */
+  /** Called when a peer claims to lead the log at this ballot. */
   onClaim(peer: number, ballot: Ballot): void {
     this.#phase2?.onClaim(peer, ballot);
   }
 
-  /** The acceptor has a new stream: whatever it was sent before may be lost. */
+  /** Resends pending messages after an acceptor has reconnected, because messages on its old stream may be lost. */
   onAcceptorUp(acceptor: number): void {
     (this.#phase2 ?? this.#campaign)?.onAcceptorUp(acceptor);
   }
 
   // ── time ───────────────────────────────────────────────────────────────────────────────────────────────────────────
 
-  /** Takes and returns bytes as `Phase2.onTick` does. */
+  /** Handles timeouts. `spareBytes` and the result limit the memory of expired proposals; see `Phase2.onTick`. */
   onTick(spareBytes: number): number {
-    // R14: answered proposals count against no limit, so they must not stay here or cause a campaign.
+    // R14: drop expired proposals. No memory limit counts them, and they must not cause a campaign.
     if (this.#queue.drop(({ done }) => done) > 0) this.#expectsRetries = true;
     this.#watched.dropDone();
     if (this.#poll !== undefined && this.#ctx.now - this.#poll.since >= this.#ctx.options.timeoutMs)
       this.#poll = undefined;
     const abandonedBytes = this.#phase2?.onTick(spareBytes) ?? 0;
     this.#endPhase2();
-    // A rival's failed campaign can leave one acceptor with a higher promise. That acceptor would never vote for this leader again.
+    // A rival's failed campaign can leave one acceptor with a higher promise, and that acceptor would never vote for
+    // this leader again. Move to a higher ballot if a quorum would promise it.
     if (this.#phase2?.takeOutbid() === true && this.isServing && this.#poll === undefined)
       this.#beginPoll('higher ballot');
     if (this.#campaign !== undefined) {
@@ -302,9 +305,9 @@ export class LogProposer {
     return abandonedBytes;
   }
 
-  // ── the end of it ──────────────────────────────────────────────────────────────────────────────────────────────────
+  // ── losing and resigning leadership ────────────────────────────────────────────────────────────────────────────────
 
-  /** Looks whether another proposer has the log, after something happened to the leadership. */
+  /** Steps down if phase 2 has found that this proposer lost the leadership. */
   #endPhase2(): void {
     const why = this.#phase2?.lostBecause;
     if (this.#phase2 === undefined || why === undefined) return;
@@ -313,7 +316,7 @@ export class LogProposer {
     this.candidacy.onDeposed();
   }
 
-  /** What the leadership did not answer goes back to the head of the queue. */
+  /** Ends the leadership, and puts its unanswered proposals back at the head of the queue. */
   #takeBack(phase2: Phase2): void {
     this.#phase2 = undefined;
     this.#poll = undefined;
@@ -322,7 +325,7 @@ export class LogProposer {
       if (!proposal.done) this.#queue.push(proposal);
   }
 
-  /** Another proposer is to lead. This one stays if too few acceptors would elect a successor. */
+  /** Begins to resign, after a pre-vote. This proposer stays leader if too few acceptors reply to elect a successor. */
   askToResign(): void {
     if (this.#phase2 !== undefined && !this.isAskedToResign) this.#beginPoll('resign');
   }
@@ -330,7 +333,8 @@ export class LogProposer {
   #beginPoll(purpose: Poll['purpose']): void {
     const ballot = freshBallot(this.#ctx, this.log, this.#highestRound);
     this.#poll = { purpose, ballot, since: this.#ctx.now, willing: 0 };
-    // Without the override, acceptors protect a rival that they have elected, so a deposed leader does not take the log back.
+    // Override the grace period only when resigning. Otherwise acceptors must protect a rival that they have elected,
+    // so that a deposed leader does not take the log back.
     sendTo(this.#ctx, undefined, leadPrepare(this.log, ballot, { ask: true, override: purpose === 'resign' }));
   }
 
@@ -346,12 +350,12 @@ export class LogProposer {
     this.campaign(why);
   }
 
-  /** Takes nothing new; resigns once nothing is in flight (see `tryResign`). */
+  /** Stops sending new proposals. `tryResign` completes the resignation once nothing is in flight. */
   startResigning(): void {
     this.#phase2?.startResigning();
   }
 
-  /** Resigns if nothing is in flight any more. True when it did. */
+  /** Resigns if nothing is in flight. Returns whether it did. */
   tryResign(why: string): boolean {
     const phase2 = this.#phase2;
     if (phase2 === undefined || phase2.hasFlights) return false;
@@ -363,8 +367,8 @@ export class LogProposer {
   }
 
   /**
-   * The log cannot go on here. The proposer refuses what it had; acceptors hear that it resigns, so that another
-   * proposer may try.
+   * Drops all work in a log that is stopped or ended. The caller refuses the proposals. The acceptors get a
+   * resignation, so that another proposer may try.
    */
   abandon(why: string, change: 'resigned' | 'lost'): void {
     const { ballot } = this;
@@ -378,12 +382,12 @@ export class LogProposer {
     this.takeQueue();
   }
 
-  /** A learner cannot count the votes of the slots [from, to): has them voted again. */
+  /** Proposes the slots [from, to) again, because a learner cannot count a quorum of votes for them. */
   finish(from: number, to: number): void {
     this.#phase2?.finish(from, to);
   }
 
-  /** What holds between two steps. Tests call it; production does not. */
+  /** Asserts the invariants that hold between two steps. Only tests call this. */
   checkInvariants(): void {
     assert(
       this.#phase2 === undefined || this.#campaign === undefined,

@@ -1,6 +1,6 @@
 /**
- * The logs that this proposer leads, or has work for: one `LogProposer` each, and which of them time or the end of a
- * turn may move.
+ * Holds one `LogProposer` for each log that this proposer leads or has work for, and tracks which of them need
+ * attention at a tick or at the end of a turn.
  */
 import { assert } from '../../base/assert.ts';
 import type { Election } from './election.ts';
@@ -14,17 +14,17 @@ export class LogProposers {
   readonly #ctx: Context;
   readonly #election: Election;
   readonly #byLog = new Map<string, LogProposer>();
-  /** Those that time may move. */
+  /** The log proposers that need ticks. */
   readonly #active = new Set<LogProposer>();
-  /** Those to which something happened since the last turn. */
+  /** The log proposers that had an event in this turn. */
   readonly #touched = new Set<LogProposer>();
   /**
-   * Memory of the session tables, by the last use of their logs: people may open thousands of sessions in every log
-   * (R14).
+   * The bytes of each log's session table, least recently used first. R14: the total needs a limit, because clients may
+   * open thousands of sessions in every log.
    */
   readonly #tables = new Map<LogProposer, number>();
   #tableBytes = 0;
-  /** The log that was used last: its table needs no new place. */
+  /** The most recently used log. Its entry is already last in `#tables`, and need not be moved. */
   #lastUsed = '';
   #noteAt = 0;
 
@@ -33,12 +33,15 @@ export class LogProposers {
     this.#election = election;
   }
 
-  /** The leader of the log, if there is work in it. */
+  /** Returns the log's `LogProposer` if it has one. */
   find(log: string): LogProposer | undefined {
     return this.#byLog.get(log);
   }
 
-  /** The leader of the log, made if there is none. It is forgotten at the end of the turn if it got no work. */
+  /**
+   * Returns the log's `LogProposer`, creating it if needed. A new one is dropped at the end of the turn unless it gets
+   * work.
+   */
   of(log: string): LogProposer {
     const known = this.#byLog.get(log);
     if (known !== undefined) return known;
@@ -56,40 +59,40 @@ export class LogProposers {
     return this.#active.size > 0;
   }
 
-  /** Gives a proposal to the leader of its log; at the end of the turn it is sent or routed. */
+  /** Queues a proposal for its log. It is sent or forwarded at the end of the turn. */
   enqueue(proposal: Proposal): void {
     const leader = this.of(proposal.log);
     leader.enqueue(proposal);
     this.touch(leader);
   }
 
-  /** Something happened to it: the end of the turn looks what follows. */
+  /** Marks a log proposer as changed, so that `endTurn` and the next tick process it. */
   touch(leader: LogProposer): void {
     this.#touched.add(leader);
     this.#active.add(leader);
     this.#updateElection(leader);
   }
 
-  /** Forgets all leaders, without a word to acceptors. Their proposals are for the caller to place again. */
+  /** Drops all log proposers without notifying the acceptors. The caller must submit their proposals again. */
   clear(): void {
     this.#election.clearLed();
     for (const each of [this.#byLog, this.#active, this.#touched, this.#tables]) each.clear();
     this.#tableBytes = 0;
   }
 
-  /** Tells the election whether the log is led here. */
+  /** Records in `Election` whether this proposer leads the log. */
   #updateElection(leader: LogProposer): void {
     this.#election.setLed(leader.log, leader.isServing ? leader.ballot : undefined);
   }
 
-  /** Ends a turn: acts on every leader to which something happened in it. */
+  /** Calls `act` for each log proposer that had an event in this turn, and updates the bookkeeping. */
   endTurn(act: (leader: LogProposer) => void): void {
     if (this.#touched.size === 0) return;
     for (const leader of this.#touched) {
       act(leader);
-      // A claim may also have come before this one was elected.
+      // Pass on all known claims to the log, including those that arrived before this proposer was elected.
       if (leader.isLeading) this.#election.passClaimsTo(leader);
-      // A tick in this turn may have found it at rest.
+      // A tick earlier in this turn may have removed the leader from `#active`, and `act` may have given it new work.
       if (leader.needsTick) this.#active.add(leader);
       this.#updateElection(leader);
       this.#measure(leader);
@@ -107,8 +110,8 @@ export class LogProposers {
   }
 
   /**
-   * Has leaders forget their tables until the rest fits: those that were unused the longest, and then the largest of
-   * the busy ones.
+   * Drops session tables until the rest fit into `bytesMax`: first those of idle logs, least recently used first, then
+   * those of busy logs, largest first.
    */
   fitTables(bytesMax: number): void {
     if (this.#tableBytes <= bytesMax) return;
@@ -140,17 +143,20 @@ export class LogProposers {
     }
   }
 
-  /** Clients choose the names of logs, so a log that is not led here, and has nothing waiting, is forgotten. */
+  /**
+   * Drops a log proposer that is idle and has no work. Clients choose the names of logs, so the map could otherwise
+   * grow without bound.
+   */
   #forget(leader: LogProposer): void {
     if (leader.state !== 'idle' || leader.needsTick) return;
-    // It must not be ticked again: by then another leader may stand under the name of its log.
+    // Stop its ticks too: a new `LogProposer` may be created for the same log.
     this.#active.delete(leader);
     if (this.#byLog.get(leader.log) === leader) this.#byLog.delete(leader.log);
   }
 
   /**
-   * While this proposer shuts down: whether it may resign from the log at once. Otherwise it first answers all that
-   * waits.
+   * Whether this proposer may resign from the log now: either no proposal is pending, or another proposer is alive to
+   * take over. Otherwise it must first answer the pending proposals.
    */
   mayResign(log: string): boolean {
     return this.#ctx.pending.size === 0 || this.#election.first(log, 'self') !== undefined;
@@ -164,7 +170,8 @@ export class LogProposers {
         'R14',
         () => `${log}: time matters to its leader, which gets no ticks`,
       );
-      // Time alone may end its work. The next tick then forgets it.
+      // An idle log proposer may have lost its work through a timeout. It must then still be in one of these sets, so
+      // that it gets dropped.
       const isLookedAt = this.#active.has(leader) || this.#touched.has(leader);
       assert(leader.state !== 'idle' || isLookedAt, 'R14', () => `${log}: it is kept without any work in it`);
       leader.checkInvariants();

@@ -1,7 +1,7 @@
 /**
- * Leadership that moves to another proposer because people want it: an operator moves one log, or this proposer hands
- * over all of them, because it shuts down or another zone is preferred. Either way the leader first finishes what is in
- * flight, then resigns, then tells its successor.
+ * Planned transfers of leadership. Either an operator moves one log, or this proposer hands over all its logs because
+ * it is shutting down or another zone is preferred. In each case the leader finishes what is in flight, resigns, and
+ * then asks its successor to take over.
  */
 import type { Ballot } from '../ballot.ts';
 import type { Cause } from './causes.ts';
@@ -19,7 +19,10 @@ interface Move {
   isHandedOver: boolean;
 }
 
-/** A leader keeps a log for this long before it yields. If the preferred proposer fails to take over, writes then go on between its attempts. */
+/**
+ * Minimum milliseconds that a leader keeps a log before it yields to the preferred zone. If the preferred proposer
+ * keeps failing to take over, writes can proceed between its attempts.
+ */
 const YIELD_AFTER_MS = 5_000;
 
 export class Moves {
@@ -27,7 +30,7 @@ export class Moves {
   readonly #election: Election;
   readonly #proposers: LogProposers;
   readonly #routing: Routing;
-  /** By log. */
+  /** The operator's pending move for each log. */
   readonly #moves = new Map<string, Move>();
   #isDrained = false;
 
@@ -38,7 +41,7 @@ export class Moves {
     this.#routing = routing;
   }
 
-  /** An operator moves a log. The answer comes once the other proposer leads it. */
+  /** Starts an operator's move of a log. The operator gets the answer once the target proposer leads the log. */
   move({ token, log, to }: ProposerEvent & { kind: 'move' }): void {
     const { self, options, now } = this.#ctx;
     const leader = this.#proposers.of(log);
@@ -60,7 +63,7 @@ export class Moves {
     this.#ctx.out.push({ kind: 'to-peer', to, message: { kind: 'take-over', log } });
   }
 
-  /** This proposer shuts down: it hands over what it leads, and says so when nothing is left. */
+  /** Starts the shutdown: all led logs are handed over, and the `drained` effect follows when nothing is left. */
   drain(): void {
     if (this.#ctx.isDraining) return;
     this.#ctx.isDraining = true;
@@ -72,12 +75,15 @@ export class Moves {
 
   // ── at the end of a turn ───────────────────────────────────────────────────────────────────────────────────────────
 
-  /** While this proposer shuts down: has leaders resign as soon as they may. */
+  /** During a shutdown, starts resigning from each log as soon as that is allowed. */
   startResigning(): void {
     if (this.#ctx.isDraining) this.#resignAll(Infinity);
   }
 
-  /** Call it at each tick. Leaders return to the preferred zone once a proposer there is able to lead. */
+  /**
+   * Starts resigning from all logs if a proposer in the preferred zone is able to lead and this one is not preferred.
+   * Call it at each tick.
+   */
   yieldToPreferred(): void {
     if (this.#election.isOutranked) this.#resignAll(this.#ctx.now - YIELD_AFTER_MS);
   }
@@ -90,7 +96,7 @@ export class Moves {
     }
   }
 
-  /** Resigns from a log that is to move, once nothing is in flight, and tells the next leader. */
+  /** Completes a resignation once nothing is in flight, and asks the successor to take over. */
   resign(leader: LogProposer): void {
     const { log } = leader;
     const move = this.#moves.get(log);
@@ -113,21 +119,24 @@ export class Moves {
     this.#proposers.touch(leader);
   }
 
-  /** The log was ended, and nobody will lead it. */
+  /** Refuses the pending move of a log that was ended. */
   end(log: string): void {
     const move = this.#moves.get(log);
     this.#moves.delete(log);
     if (move !== undefined) this.#refuse(move.token, log, { kind: 'log-ended' });
   }
 
-  /** The log was lost to another proposer before it could be handed over, or nobody could be elected after this one. */
+  /**
+   * Refuses a move that cannot proceed: either no successor could be elected, or this proposer lost the log before
+   * handing it over.
+   */
   #onStays({ log, candidacy, isLeading }: LogProposer, { token }: Move): void {
     this.#moves.delete(log);
     if (isLeading) this.#refuse(token, log, { kind: 'no-successor' }, this.#ctx.self.proposer);
     else this.#refuse(token, log, { kind: 'lost-before-move' }, candidacy.leader);
   }
 
-  /** Answers operators whose log has its new leader, or has none in time; says when the shutdown is complete. */
+  /** Answers the moves that have completed or timed out, and emits `drained` when a shutdown is complete. */
   endTurn(): void {
     for (const [log, { token, to, until, isHandedOver }] of this.#moves) {
       const isHere = to === this.#ctx.self.proposer;
@@ -152,7 +161,10 @@ export class Moves {
     });
   }
 
-  /** A move that took too long may still happen; all others were refused before anything was done. */
+  /**
+   * Refuses a move. The outcome is unknown for a move that timed out, which may still happen. Other refusals have no
+   * effect.
+   */
   #refuse(token: number, log: string, cause: Cause, leader?: number): void {
     const outcome = cause.kind === 'move-late' ? 'unknown' : 'none';
     this.#ctx.out.push({ kind: 'answer', token, answer: { ...refusal(this.#ctx, log, cause, leader), outcome } });

@@ -1,8 +1,8 @@
 /**
- * How long phase 1 waits for its promises. They bring the values of all slots that are open, which may take long over a
- * slow link: it gives up when nothing more comes, and sends its Prepare again more and more rarely, because each one
- * brings the same values once more. The pages of one acceptor put that off for the others, whose pages may be behind
- * them on the same link, but by two timeouts at most.
+ * The timeouts of phase 1. Promises carry the values of all undecided slots, which can take long on a slow link. So
+ * phase 1 times out only when no new page arrives, and the Prepare is repeated with exponential backoff, because each
+ * repeat transfers the same values again. A page from one acceptor also delays the repeats to the others, whose pages
+ * may be queued behind it on the same link, but by at most two timeouts.
  */
 import type { Phase1 } from '../phase1.ts';
 import type { Context } from './context.ts';
@@ -12,7 +12,7 @@ export class Patience {
   readonly #phase1: Phase1;
   #progressAt: number;
   #sentAt: number;
-  /** By position: when the acceptor was last asked, and how often it was asked again since its last page. */
+  /** For each acceptor position: when it was last asked, and the number of repeats since its last page. */
   readonly #asked: { at: number; again: number }[];
 
   constructor(ctx: Context, phase1: Phase1) {
@@ -28,7 +28,7 @@ export class Patience {
     return this.#sentAt;
   }
 
-  /** The acceptor sent something new. */
+  /** Records that a new page has arrived from the acceptor. */
   onProgress(acceptor: number): void {
     this.#progressAt = this.#ctx.now;
     this.#asked[acceptor] = { at: this.#ctx.now, again: 0 };
@@ -38,11 +38,14 @@ export class Patience {
     return this.#ctx.now - this.#progressAt >= 2 * this.#ctx.options.timeoutMs;
   }
 
-  /** The acceptors that get the Prepare again, each with the slot where its answers end. They count as asked now. */
+  /**
+   * Returns the acceptors that must get the Prepare again, each with the slot at which its report continues, and marks
+   * them as asked now.
+   */
   askAgain(which: 'due' | 'all'): { acceptor: number; from: number }[] {
     const { now, options } = this.#ctx;
-    // The pages of one acceptor can keep the phase going for long, so the waits for the others must not grow without an
-    // end.
+    // Cap the delay. One acceptor's pages can keep the phase going for a long time, and the others must still be asked
+    // again.
     const longestMs = Math.max(options.resendMs, 2 * options.timeoutMs);
     return this.#asked.flatMap((asked, acceptor) => {
       const from = this.#phase1.nextFrom(acceptor);

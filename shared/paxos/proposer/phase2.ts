@@ -23,7 +23,7 @@ import type { Watched } from './progress.ts';
 import { answer, dropDone, judged, markRetry } from './proposals.ts';
 import { isReachable, note, sendTo, sentIn, type Admission, type Context, type Proposal } from './context.ts';
 
-/** Slots below the watermark that are finished at once. */
+/** Maximum number of slots below the watermark that are proposed again for one request of a learner. */
 const FINISH_SLOTS = 1_000;
 
 export class Phase2 {
@@ -36,38 +36,41 @@ export class Phase2 {
   readonly #start: number;
   /** When acceptors were last sent the Prepare. */
   #preparedAt: number;
-  /** Acceptors known to have promised this ballot: the others get the Prepare again when they come back. */
+  /** Bit mask of the acceptors that have promised this ballot. The others get the Prepare again when they reconnect. */
   #promised: number;
   readonly #flights: LeaderFlights;
-  /** Retries whose first sending stands in a slot that is not known to be chosen yet, by slot. */
+  /** Retries whose original is in a slot that is not yet known to be chosen, keyed by that slot. */
   readonly #waiting = new Map<number, Proposal[]>();
-  /** The greatest watermark that the acceptors were told. */
+  /** The greatest watermark that was sent to all acceptors. */
   #sentWatermark: number;
   /** The session table; undefined until a learner sent it. */
   #admission: Admission | undefined;
   #askedSessionsAt: number;
   /** The table must cover all slots below this one. */
   #tableFrom: number;
-  /** Nothing waits for the table: it is asked for when a proposal comes. */
+  /** Whether the session table was dropped to save memory. It is requested again only when a proposal arrives. */
   #isResting = false;
-  /** What was sent without the session table, kept until that is there to be fed with it. */
+  /** The flights that were sent before the session table arrived. They are fed to the table when it does. */
   #recovered: Flight[] = [];
-  /** Acceptors that refused this ballot for a higher one. */
+  /** Bit mask of the acceptors that rejected this ballot because of a higher one. */
   #rejected = 0;
   #isOutbid = false;
-  /** Acceptors that have trimmed slots that are in flight. */
+  /** Bit mask of the acceptors that have already trimmed slots that this leader has in flight. */
   #trimmed = 0;
   readonly #full = new FullAcceptors();
   #isResigning = false;
   #gapFill: LeaderGapFill | undefined;
-  /** The slots below `#start` that it has sent to finish them (R2). */
+  /**
+   * The slots below `#start` that this leader has proposed again for learners. R2: it must never send a different value
+   * for them.
+   */
   readonly #finished = new RangeMap<true>(() => true);
   /** The end of the slots that a learner last asked to be finished. */
   #wantedBelow = 0;
   #lostBecause: string | undefined;
   #claims: Claims | undefined;
 
-  /** Begins with what phase 1 found, and asks for the session table. */
+  /** Starts leading: proposes again what phase 1 found, and requests the session table. */
   constructor(ctx: Context, log: string, phase1: Phase1, preparedAt: number, watched: Watched) {
     const start = phase1.watermark;
     const next = Math.max(phase1.highest + 1, start);
@@ -95,7 +98,10 @@ export class Phase2 {
     ctx.out.push({ kind: 'load-sessions', log, slot: start });
   }
 
-  /** Why it is over: another proposer has the log, or this ballot gets no further. Undefined while it goes on. */
+  /**
+   * Why the leadership has ended: another proposer leads, or this ballot cannot make progress. Undefined while it
+   * lasts.
+   */
   get lostBecause(): string | undefined {
     return this.#lostBecause;
   }
@@ -127,12 +133,14 @@ export class Phase2 {
     return !this.#flights.isEmpty;
   }
 
-  /** Values that were sent and are not known to be chosen. */
+  /** The number of values that were sent and are not yet known to be chosen. */
   get inFlight(): number {
     return this.#flights.all.reduce((sum, flight) => sum + flight.batch.count, 0);
   }
 
-  /** Time matters to it: something is in flight, awaited or still to be told. */
+  /**
+   * Whether the leader needs ticks: it has something in flight, waits for a reply, or has yet to send its watermark.
+   */
   get needsTick(): boolean {
     return (
       this.hasFlights ||
@@ -145,19 +153,19 @@ export class Phase2 {
     );
   }
 
-  /** Whether nothing is under way but proposals of this kind. */
+  /** Whether everything in flight is a proposal that matches `which`, and no retry is waiting. */
   isOnly(which: (proposal: Proposal) => boolean): boolean {
     return this.#waiting.size === 0 && this.#flights.all.every(({ proposals }) => proposals?.every(which) === true);
   }
 
   // ── sending ────────────────────────────────────────────────────────────────────────────────────────────────────────
 
-  /** The session table as a learner has it, with all slots below `next` applied. True when it is taken. */
+  /** Offers a learner's session table, which covers all slots below `next`. Returns whether this leader took it. */
   onSessions(next: number, admission: Admission | undefined): boolean {
     if (this.#admission !== undefined || admission === undefined || next < this.#tableFrom) return false;
     if (this.#isResting) return false;
     if (next > this.next) {
-      // Slots above ours were chosen: a proposer with a higher ballot leads.
+      // The learner has applied slots that this leader never sent, so a proposer with a higher ballot leads.
       this.#lostBecause = 'slots beyond this ballot are chosen';
       return false;
     }
@@ -173,8 +181,8 @@ export class Phase2 {
   }
 
   /**
-   * Forgets the session table. What is in flight was judged already, and a learner sends the table again once it has
-   * applied that.
+   * Drops the session table. The proposals in flight already have their answers. The next table must come from a
+   * learner that has applied them.
    */
   forgetTable(): void {
     if (this.#admission === undefined) return;
@@ -189,7 +197,7 @@ export class Phase2 {
     this.#ctx.out.push({ kind: 'load-sessions', log: this.#log, slot: this.#tableFrom });
   }
 
-  /** Sends what has gathered in the queue until the pipeline is full. */
+  /** Sends queued proposals in batches until the pipeline is full. */
   pump(queue: Fifo<Proposal>): void {
     if (this.#isResting && queue.length > 0) this.#askSessions();
     if (this.#admission === undefined || this.#isResigning) return;
@@ -197,8 +205,8 @@ export class Phase2 {
   }
 
   /**
-   * Why nothing can be sent: too many acceptors have no space for it. They say so, and later the opposite, when they
-   * are sent what is in flight; with nothing in flight, the next batch finds out.
+   * The reason to refuse new proposals if too many acceptors lack space for a quorum; otherwise undefined. Resending
+   * the flights shows when they have space again. With nothing in flight, the next batch is sent to find out.
    */
   get fullFor(): 'space' | 'logs' | undefined {
     if (this.#admission === undefined || this.#isResigning || !this.hasFlights) return undefined;
@@ -228,12 +236,12 @@ export class Phase2 {
   }
 
   /**
-   * Judges the entries of a proposal, and returns those that take the slots from `first` on. If none does, the proposal
-   * is answered, or waits for the slots that it has already.
+   * Checks a proposal's entries against the session table, and returns those that need slots, which begin at `first`.
+   * If none does, the proposal is answered at once, or waits until the slots of its earlier attempt are chosen.
    */
   #admit(proposal: Proposal, admission: Admission, first: number): Batch | undefined {
     const sent: Uint8Array[] = [];
-    /** Of each entry; undefined while all are new. */
+    /** The answer for each entry so far. It stays undefined while all entries are new. */
     let answers: Answer[] | undefined;
     let lastKnown = -1;
     for (const entry of proposal.entries.values()) {
@@ -242,7 +250,8 @@ export class Phase2 {
       if (verdict.kind !== 'new') answers ??= sent.map((_, at) => this.#chosenIn(first + at));
       answers?.push('refused' in verdict ? judged(proposal, verdict.refused) : this.#chosenIn(slot));
       if (verdict.kind === 'known' || verdict.kind === 'taken') lastKnown = Math.max(lastKnown, slot);
-      // What the table refuses takes a slot too: until that is chosen, a later leader may know better (R12).
+      // R12: an entry that the table refuses also gets a slot. The refusal is final only once that slot is chosen;
+      // until then, a later leader could decide differently.
       if (verdict.kind !== 'new' && verdict.kind !== 'refused') continue;
       admission.feed(slot, entry);
       sent.push(entry);
@@ -260,7 +269,7 @@ export class Phase2 {
   }
 
   #chosenIn(slot: number): Answer {
-    // Where this leader sent the slot, it knows a ballot at which it was chosen.
+    // The ballot is known only for the slots that this leader has sent itself.
     const ballot = slot >= this.#start ? this.ballot : undefined;
     return { kind: 'chosen', slot, ballot, entry: undefined, leader: this.#ctx.self.proposer };
   }
@@ -272,7 +281,10 @@ export class Phase2 {
     return flight;
   }
 
-  /** A flight without proposals holds what an earlier leader has left, and any learner may be waiting for that. */
+  /**
+   * Sends a flight's Accept. A flight without proposals holds recovered values or no-ops, so it is marked as awaited by
+   * all learners.
+   */
   #sendFlight(to: number | undefined, { first, batch, proposals }: LeaderFlight): void {
     const awaitedBy = proposals?.reduce((learners, proposal) => learners | (proposal.awaitedBy ?? 0), 0);
     this.#sendAccept(to, first, batch, awaitedBy);
@@ -318,8 +330,9 @@ export class Phase2 {
   }
 
   /**
-   * An acceptor that phase 1 did not hear may have votes of an earlier leader above all slots of this one. Reads wait
-   * for these slots (R13), and no proposal may come. Phase 1 found them free, so they get no-ops.
+   * Fills the slots up to `end` with no-ops, as far as a learner has asked for them. An acceptor outside the phase-1
+   * quorum may have an earlier leader's votes above all slots of this leader. Linearizable reads wait for those slots
+   * (R13), and there may be no proposal to fill them. Phase 1 found them free, so no-ops are safe.
    */
   #fillUpTo(end: number): void {
     const count = Math.min(end - this.next, this.#wantedBelow - this.next, this.#ctx.options.batchValuesMax);
@@ -338,13 +351,13 @@ export class Phase2 {
     const finished = this.#gapFill?.onAccepted(acceptor, message);
     if (finished !== undefined) {
       this.#gapFill = undefined;
-      // Its Accepts have named the slots from `#start` on.
+      // Report the finished slots as chosen. For the slots from `#start` on, the Accepts already do that.
       if (finished.from < this.#start) this.#sendWatermark(finished);
     }
     this.#advance();
   }
 
-  /** Answers what the chosen prefix has reached. */
+  /** Advances the watermark over the chosen flights, and answers their proposals. */
   #advance(): void {
     let flight = this.#flights.takeChosen();
     if (flight === undefined) return;
@@ -367,13 +380,16 @@ export class Phase2 {
     for (const proposal of flight.proposals ?? []) this.#answerDue(proposal);
   }
 
-  /** The slots of the proposal are chosen, and so is every slot below. */
+  /** Sends a proposal its predicted answer. Its slots and all lower ones must be chosen. */
   #answerDue(proposal: Proposal): void {
     assert(proposal.due !== undefined, 'R12', () => `${this.#log}: a proposal has slots, and was not judged`);
     answer(this.#ctx, proposal, proposal.due);
   }
 
-  /** An earlier sending of the proposal ends in this slot. */
+  /**
+   * Handles a retry whose earlier attempt ends in `slot`: answers it now if that slot is chosen, and otherwise when it
+   * is.
+   */
   #answerKnown(proposal: Proposal, slot: number): void {
     if (slot < this.watermark) return this.#answerDue(proposal);
     const others = this.#waiting.get(slot);
@@ -397,13 +413,14 @@ export class Phase2 {
     if (message.reason === 'space' || message.reason === 'logs')
       this.#full.add(acceptor, message.reason, this.#ctx.now);
     if (message.reason === 'floor' && message.floor > this.watermark) {
-      // Learners can be ahead of a leader whose answers were lost. The other acceptors may still give it a quorum.
+      // The acceptor has trimmed slots that are still in flight here, which happens if the votes reached the learners
+      // but not this leader. The other acceptors may still form a quorum.
       this.#trimmed |= 1 << acceptor;
       if (!isReachable(this.#ctx.quorum, 2, this.#trimmed | this.#rejected | this.#ctx.down))
         this.#lostBecause = 'acceptors have trimmed beyond its watermark';
     }
     if (message.reason !== 'ballot' || compareBallots(message.promised, this.ballot) <= 0) return;
-    // One refusal does not depose a leader that still has its quorum.
+    // A single rejection does not depose a leader as long as the other acceptors form a quorum.
     this.#rejected |= 1 << acceptor;
     this.#isOutbid = true;
     const promised = formatBallot(message.promised);
@@ -414,8 +431,9 @@ export class Phase2 {
   }
 
   /**
-   * A peer says that it leads at this ballot. An idle leader would not find out by itself, so it asks the acceptors.
-   * Only their refusals depose it: the claim may be outdated, or from another configuration.
+   * Handles a peer's claim to lead at a higher ballot. An idle leader would never notice that it was deposed, so it
+   * checks with the acceptors. Only their rejections depose it: the claim may be outdated, or from another
+   * configuration.
    */
   onClaim(peer: number, ballot: Ballot): void {
     if (this.#gapFill !== undefined || compareBallots(ballot, this.ballot) <= 0) return;
@@ -429,8 +447,8 @@ export class Phase2 {
   // ── time ───────────────────────────────────────────────────────────────────────────────────────────────────────────
 
   /**
-   * Returns the memory that it keeps for expired proposals while it waits for space. Above `spareBytes`, it gives up
-   * instead.
+   * Handles timeouts and resends. Returns the bytes of expired proposals that stay in flight while acceptors lack
+   * space. If those exceed `spareBytes`, the leader steps down instead.
    */
   onTick(spareBytes: number): number {
     const { now, options } = this.#ctx;
@@ -442,8 +460,8 @@ export class Phase2 {
     const patienceMs = 2 * options.timeoutMs + slackMs;
     const resendMs = options.resendMs + slackMs;
     this.#full.forgetUpTo(now - resendMs - patienceMs);
-    // Where journals are full, no vote is expected until learners let them be trimmed: that is no reason to give the
-    // log up.
+    // Step down if nothing was chosen for too long, unless full journals are the cause. No leader could get votes until
+    // those are trimmed.
     if (this.#flights.stuckMs >= patienceMs && isReachable(this.#ctx.quorum, 2, this.#full.positions)) {
       this.#lostBecause = this.#rejected !== 0 ? 'acceptors refused its ballot' : 'no phase-2 quorum answered';
       return 0;
@@ -454,7 +472,8 @@ export class Phase2 {
       return 0;
     }
     for (const flight of this.#flights.dueAgain(resendMs)) this.#resend(flight);
-    // Acceptors drop chosen values from memory once they hear of the watermark. In a busy log, the next Accept carries it.
+    // Send the watermark of an idle log, so that acceptors can drop the chosen values from memory. In a busy log, the
+    // next Accept carries it.
     if (this.#sentWatermark < this.watermark && this.#flights.restMs >= options.heartbeatMs / 5) this.tellWatermark();
     if (this.#gapFill !== undefined && now - this.#gapFill.since >= 2 * options.timeoutMs) this.#endGapFill();
     return abandonedBytes;
@@ -470,10 +489,10 @@ export class Phase2 {
     sendTo(this.#ctx, undefined, { kind: 'tell', log: this.#log, watermark: this.watermark, chosen });
   }
 
-  /** The acceptor has a new stream: whatever it was sent before may be lost. */
+  /** Resends pending messages after an acceptor has reconnected, because messages on its old stream may be lost. */
   onAcceptorUp(acceptor: number): void {
-    // It must know that the log is led, and by whom: acceptors outside the quorum get the Prepare too. So do all after
-    // a claim: the question may have been lost.
+    // An acceptor that has not promised gets the Prepare, so that it knows who leads the log. After a peer's claim,
+    // every acceptor gets it, because the Prepare that checks the claim may have been lost.
     if ((this.#promised & (1 << acceptor)) === 0 || this.#claims !== undefined) {
       this.#preparedAt = this.#ctx.now;
       this.#prepareNext(acceptor);
@@ -482,9 +501,9 @@ export class Phase2 {
       if ((flight.voters & (1 << acceptor)) === 0) this.#sendFlight(acceptor, flight);
   }
 
-  // ── giving up, and finishing for others ────────────────────────────────────────────────────────────────────────────
+  // ── stepping down, and finishing slots for learners ────────────────────────────────────────────────────────────────
 
-  /** Takes nothing new from now on. */
+  /** Stops sending new proposals. */
   startResigning(): void {
     this.#isResigning = true;
   }
@@ -504,7 +523,10 @@ export class Phase2 {
     });
   }
 
-  /** What it was given and did not answer. It goes on as retries: its outcome is open, and its id decides (R12). */
+  /**
+   * Returns the proposals that this leader has not answered, marked as retries. They may still be chosen; the next
+   * leader's session table detects that by their ids (R12).
+   */
   unanswered(): Proposal[] {
     const all = [...this.#flights.all.map((flight) => flight.proposals ?? []), ...this.#waiting.values()].flat();
     for (const proposal of all) markRetry(proposal);
@@ -512,11 +534,13 @@ export class Phase2 {
   }
 
   /**
-   * A learner cannot count the votes of [from, to). What is in flight is sent again anyway. Slots below the watermark
-   * are asked for at this ballot, and get the value that phase 1 finds there (R10). Slots that this leader never sent
-   * are those of an earlier proposer (`#fillUpTo`) or of a later one: acceptors that promised it a higher ballot say
-   * so, and that deposes this leader. Without that question a leader at rest would never hear that it was deposed, and
-   * the proposer that deposed it may be gone.
+   * Handles a learner that cannot count a quorum for the slots [from, to):
+   * - Slots in flight are resent anyway.
+   * - For slots below the watermark, phase 1 is repeated at this ballot, and the values that it finds are proposed
+   *   again (R10).
+   * - Slots that this leader never sent have votes from an earlier proposer (see `#fillUpTo`) or from a later one. In
+   *   the second case, acceptors reject the Prepare, which deposes this leader. An idle leader would otherwise never
+   *   find out, and the proposer that deposed it may be gone.
    */
   finish(from: number, to: number): void {
     this.#wantedBelow = to;
@@ -532,19 +556,19 @@ export class Phase2 {
   }
 
   /**
-   * A Prepare at the ballot that a quorum has promised. An acceptor that still protects the leader before this one need
-   * not: it was deposed, even if it is alive.
+   * Builds a Prepare at this leader's ballot, which a quorum has already promised. It overrides the grace period of the
+   * previous leader, which is deposed even if it is still alive.
    */
   #prepare(range: { readonly from: number; readonly to: number }): Prepare {
     return leadPrepare(this.#log, this.ballot, { ...range, fromWatermark: false, override: true });
   }
 
-  /** The slots could not be finished in time. */
+  /** Abandons a gap fill that has timed out. */
   #endGapFill(): void {
     this.#gapFill?.onTimeout();
     this.#gapFill = undefined;
-    // Acceptors that promised a higher ballot never answer at this one. A new ballot is needed, if a quorum is there to
-    // promise it.
+    // Acceptors that promised a higher ballot will never reply at this one. Step down to get a new ballot, provided
+    // that a phase-1 quorum is connected.
     const { quorum, down } = this.#ctx;
     if (this.#rejected !== 0 && quorum.isPhase1(((1 << quorum.size) - 1) & ~down))
       this.#lostBecause = 'slots cannot be finished at its ballot: acceptors promised a higher one';
@@ -552,7 +576,7 @@ export class Phase2 {
 
   // ── invariants ─────────────────────────────────────────────────────────────────────────────────────────────────────
 
-  /** What holds between two steps. */
+  /** Asserts the invariants that hold between two steps. */
   checkInvariants(): void {
     const { self, usedRounds } = this.#ctx;
     const hold = (condition: boolean, rule: string, what: string): void => {
@@ -575,13 +599,13 @@ export class Phase2 {
   }
 }
 
-/** The acceptors that have told a leader that they have no space for new slots. */
+/** The acceptors that have rejected a leader's Accepts for lack of space. */
 class FullAcceptors {
-  /** As a set of bits. */
+  /** A bit mask of acceptor positions. */
   positions = 0;
-  /** The last reason that one gave. */
+  /** The reason in the latest rejection. */
   reason: 'space' | 'logs' = 'space';
-  /** When each last said so, by position. */
+  /** When each acceptor last reported a lack of space, by position. */
   readonly #reportedAt: number[] = [];
 
   add(acceptor: number, reason: 'space' | 'logs', now: number): void {
@@ -595,8 +619,9 @@ class FullAcceptors {
   }
 
   /**
-   * A full acceptor says so each time that a batch is sent again. One that has not since `time` is cut off or has
-   * promised a higher ballot, and a leader that waited for its space would keep the log for ever.
+   * Removes the acceptors that have not reported a lack of space since `time`. A full acceptor rejects every resend, so
+   * a silent one is unreachable or has promised a higher ballot. A leader that kept waiting for its space would never
+   * step down.
    */
   forgetUpTo(time: number): void {
     this.#reportedAt.forEach((reportedAt, acceptor) => {

@@ -1,6 +1,6 @@
 /**
- * Shows that a quorum works: has a no-op chosen from time to time, in a log in which only this proposer begins rounds
- * of its own accord.
+ * A health check of the acceptors: the proposer periodically gets a no-op chosen in a log of its own, to show that a
+ * quorum works.
  */
 import { probeLog } from '../../base/limits.ts';
 import type { FromAcceptor } from '../messages.ts';
@@ -8,21 +8,30 @@ import { deliver } from './attempt.ts';
 import { isReachable, note, type Context } from './context.ts';
 import { Round } from './round.ts';
 
-/** Acceptors that are connected and do not answer, as with disks that hang, are found by probes. One may be late. */
+/**
+ * The number of consecutive failed probes that makes a proposer unready; a single one may just be late. Probes detect
+ * acceptors that are connected but do not reply, for example because their disks hang.
+ */
 export const FAILED_PROBES_MAX = 2;
 
 export class Probe {
   readonly #ctx: Context;
   #log: string;
-  /** How many of its logs were ended. A proposer stores nothing, so each start finds that out anew. */
+  /**
+   * The number of this proposer's probe logs that were ended. A proposer stores nothing, so it rediscovers this after
+   * each restart.
+   */
   #ended = 0;
   #round: Round | undefined;
   #next = 0;
   /** When the next round begins. The first one waits for a random part of the interval. */
   #at: number | undefined;
-  /** The acceptors that have promised or voted in this round, and those that have no space for its log, as bits. */
+  /**
+   * Bit masks of the acceptors that have promised or voted in this round, and of those that have no space for the probe
+   * log.
+   */
   #answers = { willing: 0, full: 0 };
-  /** Rounds in a row that no quorum answered in time. */
+  /** The number of consecutive rounds that no quorum answered in time. */
   failures = 0;
 
   constructor(ctx: Context) {
@@ -35,7 +44,7 @@ export class Probe {
     return log === this.#log && this.#round !== undefined;
   }
 
-  /** False when the answer is not for the probe. */
+  /** Handles an acceptor's reply. Returns false if the reply is not for the probe. */
   onAcceptor(acceptor: number, message: FromAcceptor): boolean {
     if (this.#round === undefined || message.log !== this.#log || !deliver(this.#round, acceptor, message))
       return false;
@@ -45,31 +54,34 @@ export class Probe {
     return true;
   }
 
-  /** Looks at what became of the round, after it may have moved. */
+  /** Checks the round after an event, and records its result if it has one. */
   #settle(round: Round): void {
     if (round.result === undefined) return;
     this.#round = undefined;
-    // Refusals that rule a quorum out are an answer, too: the acceptors may have space for other logs.
+    // A round that ends in rejections also resets the count: the acceptors do reply, and may have space for other logs.
     this.failures = 0;
     if (round.result.kind !== 'chosen') return;
     this.#next = round.result.from + round.result.batch.count;
     this.#note('chosen', round);
   }
 
-  /** The next round begins at once: failures so far say nothing about other acceptors. */
+  /** Abandons the current round after a change of configuration, and probes the new acceptors at the next tick. */
   clear(): void {
     this.#round = undefined;
     this.#at = this.#ctx.now;
   }
 
-  /** The log is stopped or ended, so its rounds say nothing about the quorum. */
+  /** Abandons the round if the probe log is stopped or ended. Failures in such a log show nothing about the quorum. */
   drop(log: string): void {
     if (log !== this.#log) return;
     this.#round = undefined;
     this.failures = 0;
   }
 
-  /** An operator ends a log of probes that is damaged or full. They go on in the next one. */
+  /**
+   * Moves on to a new probe log after an operator has ended the current one, for example because it was damaged or
+   * full.
+   */
   onEnded(log: string): void {
     if (log !== this.#log) return;
     this.#log = probeLog(this.#ctx.self.proposer, ++this.#ended);
@@ -86,7 +98,8 @@ export class Probe {
       if (now - round.since <= options.probeMs / 2) return this.#settle(round);
       this.#note('timeout', round);
       this.#round = undefined;
-      // This many failures can make the proposer unready. Without a pause, it is ready as soon as a quorum answers.
+      // The proposer may now be unready. Probe again without a pause, so that it becomes ready as soon as a quorum
+      // replies.
       if (this.failures >= FAILED_PROBES_MAX) this.#at = now;
       return;
     }
@@ -98,7 +111,8 @@ export class Probe {
 
   #note(outcome: 'chosen' | 'timeout', { since }: Round): void {
     const { willing, full } = this.#answers;
-    // While another acceptor is away, one refusal is enough to keep the round waiting. It is an answer all the same.
+    // With one acceptor down, a single rejection for lack of space makes the round time out. That is no failure if a
+    // quorum has replied.
     const isAnswered = full !== 0 && isReachable(this.#ctx.quorum, 1, ~(willing | full));
     this.failures = outcome === 'chosen' || isAnswered ? 0 : this.failures + 1;
     note(this.#ctx, { kind: 'probe', outcome, ms: this.#ctx.now - since });

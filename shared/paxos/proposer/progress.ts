@@ -1,7 +1,7 @@
 /**
- * Reports progress to callers that asked for it: which acceptors promised and voted for their proposal. It decides
- * nothing. An answer that an acceptor repeats is not reported again, because each report is a message to up to a
- * thousand callers (R14).
+ * Reports to callers that asked for it which acceptors have promised and voted for their proposal. No decision depends
+ * on this. An acceptor's repeated reply is not reported again, because each report is a message to up to a thousand
+ * callers (R14).
  */
 import { sameBallot, type Ballot } from '../ballot.ts';
 import type { FromAcceptor } from '../messages.ts';
@@ -9,10 +9,13 @@ import type { Progress } from '../peers.ts';
 import { reportProgress } from './proposals.ts';
 import type { Context, Proposal } from './context.ts';
 
-/** The proposals at one leader whose progress is reported. Mostly there are none, and then it costs next to nothing. */
+/** The proposals of one log whose progress is reported. Usually there are none, and the cost is negligible. */
 export class Watched {
   readonly #ctx: Context;
-  /** Where each of them is in flight at the present ballot, and whose votes were reported; undefined while it waits. */
+  /**
+   * For each proposal: its slot at the current ballot, and the bit mask of the votes already reported. Undefined while
+   * it is queued.
+   */
   readonly #slots = new Map<Proposal, { readonly slot: number; voters: number } | undefined>();
 
   constructor(ctx: Context) {
@@ -37,7 +40,7 @@ export class Watched {
       reportProgress(this.#ctx, proposal, { kind: 'promised', acceptor, ballot });
   }
 
-  /** The acceptor voted for the slots [first, end). */
+  /** Reports that the acceptor has voted for the slots [first, end). */
   accepted(ballot: Ballot, acceptor: number, first: number, end: number): void {
     if (this.#slots.size === 0) return;
     for (const [proposal, sent] of this.#slots) {
@@ -49,7 +52,7 @@ export class Watched {
     }
   }
 
-  /** The leader was deposed: the proposals in flight wait again. */
+  /** Marks all proposals as queued again, after the leadership has ended. */
   unsent(): void {
     for (const proposal of this.#slots.keys()) this.#slots.set(proposal, undefined);
   }
@@ -63,11 +66,11 @@ export class Watched {
   }
 }
 
-/** The proposals that wait for a decree. */
+/** Reports progress to the proposals that wait for a decree. */
 export class WatchedDecree {
   readonly #ctx: Context;
   readonly #waiting: readonly Proposal[];
-  /** The acceptors whose answers at this ballot were reported, as sets of positions. */
+  /** Bit masks of the acceptors whose promises and votes at this ballot have been reported. */
   #reported: { readonly ballot: Ballot; promised: number; accepted: number } | undefined;
 
   constructor(ctx: Context, waiting: readonly Proposal[]) {

@@ -1,17 +1,15 @@
-/**
- * The proposals that wait for an answer here: how they are admitted, told of their progress, answered and forgotten.
- */
+/** The life cycle of a pending proposal: admitting it, reporting its progress, answering it, and forgetting it. */
 import type { Answer, Forward, Forwarded, ForwardedProgress, Progress, Refused } from '../peers.ts';
 import { CODE_OF, REASON_OF, type Cause } from './causes.ts';
 import { note, type Context, type Proposal } from './context.ts';
 
-/** Proposals whose progress is reported at the same time; nothing is reported for more of them (R14). */
+/** R14: maximum number of pending proposals with progress reports. Further proposals get none. */
 export const WATCHED_MAX = 1_000;
 
-/** By the reason that acceptors give. */
+/** Maps an acceptor's reason for a rejection to the cause of the refusal. */
 export const CAUSE_OF = { logs: 'too-many-logs', space: 'no-space' } as const;
 
-/** What a client or a peer asks for. */
+/** A proposal as a client or a peer submits it. */
 export interface Demand extends Pick<Forward, 'log' | 'entries' | 'retry' | 'timeoutMs' | 'awaitedBy'> {
   readonly protocol?: Proposal['protocol'];
   readonly decree?: boolean;
@@ -62,7 +60,7 @@ export function entriesIn(proposals: Iterable<Proposal>): number {
   return count;
 }
 
-/** R14: answered proposals count against no limit, so they must not stay in a list of those that wait. */
+/** Removes answered proposals from each list. R14: no memory limit counts them, so they must not stay referenced. */
 export function dropDone<Key>(lists: Map<Key, Proposal[]>): void {
   for (const [key, proposals] of lists) {
     const left = proposals.filter(({ done }) => !done);
@@ -71,7 +69,10 @@ export function dropDone<Key>(lists: Map<Key, Proposal[]>): void {
   }
 }
 
-/** The proposal may be chosen, and goes on under its id. The next session table judges it anew (R12). */
+/**
+ * Marks a proposal that may still be chosen as a retry. The next leader's session table checks it again by its id
+ * (R12).
+ */
 export function markRetry(proposal: Proposal): void {
   proposal.retry = true;
   proposal.sent = true;
@@ -104,14 +105,15 @@ export function refusal(ctx: Context, log: string, cause: Cause, leader?: number
   };
 }
 
-/** `leader`: the proposer to try instead. */
+/** Refuses a proposal. `leader` is the proposer that the caller should try instead. */
 export function refuse(ctx: Context, proposal: Proposal, cause: Cause, leader?: number): void {
   answer(ctx, proposal, judged(proposal, refusal(ctx, proposal.log, cause, leader)));
 }
 
 /**
- * The outcome of a proposal that was sent, here or earlier, is unknown when it is refused (R15). ALREADY_EXISTS is the
- * exception: it says that the number belongs to another value, which holds for every sending.
+ * R15: sets the outcome of a refusal to `unknown` if the proposal was ever sent, by this proposer or in an earlier
+ * attempt. ALREADY_EXISTS is exempt: it means that the sequence number belongs to another value, so no attempt can take
+ * effect.
  */
 export function judged(proposal: Proposal, given: Answer): Answer {
   if (!proposal.sent && !proposal.retry) return given;
@@ -120,7 +122,7 @@ export function judged(proposal: Proposal, given: Answer): Answer {
   return given.rest === undefined ? first : { ...first, rest: given.rest.map((each) => judged(proposal, each)) };
 }
 
-/** A FAST proposal that went to a leader, here or elsewhere, is told so with its slot. */
+/** Adds the path (`recovered` or `classic`) to the answer of a FAST proposal that was chosen through a leader. */
 function withPath(ctx: Context, { log, path, rounds, since }: Proposal, given: Answer): Answer {
   if (given.kind !== 'chosen' || path === undefined || given.path !== undefined) return given;
   const outcome = path === 'recovered' ? 'recovered' : 'fallback';

@@ -1,6 +1,6 @@
 /**
- * The proposer: takes proposals for any log and hands each event to the part that it concerns. Nothing here is durable:
- * ballots carry this start's incarnation, and are never used twice.
+ * The proposer: takes proposals for any log, and dispatches each event to the component that it concerns. It stores
+ * nothing on disk. Its ballots include the random incarnation of this process, so none is reused after a restart.
  */
 import { assert, assertNever } from '../../base/assert.ts';
 import { BALLOT_ZERO, type Ballot, type Owner } from '../ballot.ts';
@@ -43,12 +43,15 @@ export class Proposer implements Machine<ProposerEvent, ProposerEffect> {
   readonly #decrees: Decrees;
   readonly #gapFill: GapFill;
   readonly #probe: Probe;
-  /** The options without what `slack` adds. */
+  /** The configured options, without the extensions from `slack` events. */
   readonly #options: ProposerOptions;
   #internalToken = -1;
   #tickAt: number | undefined;
   #wasPaused = false;
-  /** When an acceptor last refused something for lack of space. With another that is down, it can block a quorum. */
+  /**
+   * When an acceptor last rejected a request for lack of space. Timeout errors mention this, because one full acceptor
+   * and one that is down can block a quorum.
+   */
   #refusedForSpaceAt = -Infinity;
 
   constructor(
@@ -76,7 +79,7 @@ export class Proposer implements Machine<ProposerEvent, ProposerEffect> {
     return this.#probe.failures;
   }
 
-  /** Whether something waits for a time limit. Otherwise one tick for each heartbeat is enough. */
+  /** Whether a timeout is pending, so that frequent ticks are needed. Otherwise one tick per heartbeat is enough. */
   get needsTick(): boolean {
     const { pending, isDraining } = this.#ctx;
     if (pending.size > 0 || isDraining || this.#wasPaused) return true;
@@ -90,7 +93,8 @@ export class Proposer implements Machine<ProposerEvent, ProposerEffect> {
     try {
       this.#handle(event);
     } catch (error) {
-      // Only what is said about one log can break it.
+      // Only an acceptor's message or a session table can reveal a broken log. Any other error is a bug, and ends the
+      // process.
       const log = event.kind === 'acceptor' ? event.message.log : event.kind === 'sessions' ? event.log : undefined;
       if (!(error instanceof BrokenLog) || log === undefined) throw error;
       this.#stop(log, error.message);
@@ -171,8 +175,9 @@ export class Proposer implements Machine<ProposerEvent, ProposerEffect> {
   }
 
   /**
-   * R17: promises, votes and leaders belong to one configuration, so everything begins anew. A proposal that was sent
-   * may be chosen, and goes on as a retry (R12). Those that peers have stay there.
+   * R17: switches to a new configuration. Promises, votes and leaders belong to one configuration, so all of them are
+   * dropped. A proposal that was already sent may be chosen, and continues as a retry (R12). Forwarded proposals stay
+   * with their peers.
    */
   #onConfigured(quorum: QuorumSystem): void {
     const ctx = this.#ctx;
@@ -197,8 +202,9 @@ export class Proposer implements Machine<ProposerEvent, ProposerEffect> {
   }
 
   /**
-   * A session table has one owner (R12): a leader feeds it values that may never be chosen, and fast voting takes all
-   * in it for chosen. Whoever goes without asks again.
+   * R12: gives a session table to the leader or to fast voting, never to both. A leader feeds the table values that may
+   * never be chosen, whereas fast voting treats everything in it as chosen. The one that goes without requests another
+   * table.
    */
   #onSessions({ log, next, admission }: ProposerEvent & { kind: 'sessions' }): void {
     const leader = this.#proposers.find(log);
@@ -213,7 +219,7 @@ export class Proposer implements Machine<ProposerEvent, ProposerEffect> {
     if (message.kind === 'rejected' && message.reason === 'ended') return this.#onEnded(message.log);
     if (message.kind === 'rejected' && message.reason === 'space') this.#refusedForSpaceAt = this.#ctx.now;
     this.#fast.onAcceptor(from, message);
-    // The attempt that asked at this ballot gets the answer.
+    // Offer the reply to each component in turn, until the one that owns its ballot takes it.
     const leader = this.#proposers.find(message.log);
     if (leader?.onAcceptor(from, message) === true) return this.#routing.review(leader);
     if (this.#decrees.onAcceptor(from, message) || this.#gapFill.onAcceptor(from, message)) return;
@@ -243,7 +249,7 @@ export class Proposer implements Machine<ProposerEvent, ProposerEffect> {
     }
   }
 
-  /** A learner cannot count a quorum of votes for some slots. */
+  /** Handles a request to finish slots for which a learner cannot count a quorum of votes. */
   #onFinish(finish: Finish): void {
     const { log, from, to } = finish;
     const leader = this.#proposers.find(log);
@@ -257,7 +263,7 @@ export class Proposer implements Machine<ProposerEvent, ProposerEffect> {
 
   // ── time ───────────────────────────────────────────────────────────────────────────────────────────────────────────
 
-  /** The inbox is empty: what has gathered is sent. */
+  /** Runs when the inbox is empty: sends or forwards everything that was queued during the turn. */
   #onTurn(): void {
     this.#moves.startResigning();
     this.#proposers.endTurn((leader) => {
@@ -279,7 +285,8 @@ export class Proposer implements Machine<ProposerEvent, ProposerEffect> {
   #onTick(): void {
     if (this.#isPaused()) return this.#election.onPause();
     for (const { peer, led } of this.#election.onTick()) this.#routing.onPeerGone(peer, led);
-    // First, so that a leader that did not answer in time is noticed also where its proposals expire now.
+    // Run this before `#expire`, so that an unresponsive leader is noticed even if the proposals forwarded to it expire
+    // in this tick.
     this.#routing.onTick();
     this.#expire();
     this.#proposers.onTick((leader) => {
@@ -293,8 +300,8 @@ export class Proposer implements Machine<ProposerEvent, ProposerEffect> {
   }
 
   /**
-   * Whether this process stood still since the last tick. Messages that look late may then wait in its inbox, so nobody
-   * is taken for silent before the next tick, however late that one is.
+   * Whether this process was paused since the last tick. Messages that seem overdue may then still be unread, so
+   * timeouts are skipped for this tick. They are never skipped twice in a row.
    */
   #isPaused(): boolean {
     const { now, options } = this.#ctx;
@@ -317,7 +324,7 @@ export class Proposer implements Machine<ProposerEvent, ProposerEffect> {
     this.#decrees.expire();
   }
 
-  /** The log was ended, as an acceptor or a learner says. */
+  /** Handles an acceptor's or learner's report that the log was ended. */
   #onEnded(log: string): void {
     // A log is ended on purpose, so alerts must not count this as a lost leadership.
     this.#drop(log, 'it was ended', 'resigned');
@@ -327,7 +334,10 @@ export class Proposer implements Machine<ProposerEvent, ProposerEffect> {
     this.#moves.end(log);
   }
 
-  /** Ends all that is under way in a log that cannot go on here, and says so once. The next proposal tries again. */
+  /**
+   * Stops a log in which a rule was broken: drops its work, refuses its proposals, and emits a note once. The next
+   * proposal tries again.
+   */
   #stop(log: string, why: string): void {
     this.#drop(log, why, 'lost');
     noteStopped(this.#ctx, log, why);
@@ -352,13 +362,13 @@ export class Proposer implements Machine<ProposerEvent, ProposerEffect> {
       if (proposal.log === log && !elsewhere.has(proposal)) refuse(this.#ctx, proposal, cause);
   }
 
-  // ── for people ─────────────────────────────────────────────────────────────────────────────────────────────────────
+  // ── status ─────────────────────────────────────────────────────────────────────────────────────────────────────────
 
   get quorum(): QuorumSystem {
     return this.#ctx.quorum;
   }
 
-  /** Entries that wait for their answer. */
+  /** The number of entries that wait for an answer. */
   get pending(): number {
     return entriesIn(this.#ctx.pending.values());
   }
@@ -372,7 +382,7 @@ export class Proposer implements Machine<ProposerEvent, ProposerEffect> {
     return this.#routing.leaderOf(log);
   }
 
-  /** Logs that could not go on here when they were last tried, by name, and why. */
+  /** The logs whose last attempt at this proposer hit a broken rule, each with the reason. */
   get stopped(): ReadonlyMap<string, string> {
     return this.#ctx.stopped;
   }
@@ -385,7 +395,7 @@ export class Proposer implements Machine<ProposerEvent, ProposerEffect> {
     return this.#election.ledLogs.size;
   }
 
-  /** The logs that this proposer leads, or tries to, and those that cannot go on. */
+  /** Yields the status of each log that this proposer leads, tries to lead, or has stopped. */
   *status(): IterableIterator<ProposerLogStatus> {
     for (const log of this.logs()) {
       const status = this.statusOf(log);
@@ -393,7 +403,9 @@ export class Proposer implements Machine<ProposerEvent, ProposerEffect> {
     }
   }
 
-  /** The names of these logs, and perhaps of some others. */
+  /**
+   * Yields the name of every log in `status`, and possibly of some idle logs, for which `statusOf` returns undefined.
+   */
   *logs(): IterableIterator<string> {
     for (const { log } of this.#proposers.all()) yield log;
     for (const log of this.#ctx.stopped.keys()) if (this.#proposers.find(log) === undefined) yield log;
@@ -417,7 +429,9 @@ export class Proposer implements Machine<ProposerEvent, ProposerEffect> {
     };
   }
 
-  /** What holds between two steps. The simulator calls it after each one; production does not. */
+  /**
+   * Asserts the invariants that hold between two steps. The simulator calls this after each step; production does not.
+   */
   checkInvariants(): void {
     const { pending, watched } = this.#ctx;
     let progress = 0;
@@ -433,15 +447,15 @@ export class Proposer implements Machine<ProposerEvent, ProposerEffect> {
 export interface ProposerLogStatus {
   readonly log: string;
   readonly state: LogProposer['state'];
-  /** Ballot zero where it does not lead. */
+  /** The leader's ballot, or ballot zero if this proposer does not lead the log. */
   readonly ballot: Ballot;
   readonly watermark: number;
   readonly next: number;
   readonly queued: number;
   readonly inFlight: number;
-  /** It leads, and has the session table without which it takes no values. */
+  /** Whether this proposer leads the log and has its session table, which it needs before it can send proposals. */
   readonly hasTable: boolean;
-  /** Why the log could not go on here when it was last tried; empty where it can. */
+  /** Why the last attempt in this log was stopped; empty if it was not. */
   readonly stopped: string;
 }
 

@@ -1,8 +1,8 @@
 /**
- * Basic Paxos: a ballot of its own for a few slots, without a leader. It sends Prepare to the acceptors, picks the
- * value when a phase-1 quorum has promised (R8), then sends Accept until a phase-2 quorum has voted. Duels between
- * proposers end by random waits that grow. Decrees use it (slot 0 of a log), the probe (the next slot of its own log),
- * and slots that nobody else finishes.
+ * Basic Paxos for a few slots, without a leader. A round sends Prepare to the acceptors, picks the values once a
+ * phase-1 quorum has promised (R8), and then sends Accept until a phase-2 quorum has voted. Randomized exponential
+ * backoff ends duels between proposers. Rounds are used for decrees (slot 0 of a log), for the probe, and to finish
+ * slots in a log without a leader.
  */
 import { Patience } from './patience.ts';
 import { Batch } from '../../base/batch.ts';
@@ -20,16 +20,18 @@ import { HighestRound } from './rounds.ts';
 /** What a round is for. */
 export type Task =
   /**
-   * One value for slot 0: that of a proposal that still waits when it is sent. The answer is whatever is chosen there.
+   * Choose a value for slot 0. `entry` is called when the value is sent, and returns that of a proposal that is still
+   * waiting. The result is whatever value is chosen.
    */
   | { readonly kind: 'decree'; readonly entry: () => Uint8Array }
-  /** A no-op at the next slot of the log, which belongs to this proposer alone. */
+  /** Choose a no-op in the next slot of this proposer's probe log. */
   | { readonly kind: 'probe' }
-  /** Every slot of [from, to) that has a vote at or above it, no-ops included. */
+  /** Choose a value in every slot of [from, to) up to the log's highest vote. Free slots get no-ops. */
   | { readonly kind: 'finish'; readonly from: number; readonly to: number };
 
 /**
- * Bytes of values after which a round takes no further slots: it has seconds only. The learner asks again for the rest.
+ * A round takes no further slots once their values reach this many bytes, because it must finish within seconds. The
+ * learner asks again for the rest.
  */
 const BYTES_MAX = 4 * 1024 * 1024;
 
@@ -61,8 +63,8 @@ export class Round implements Attempt {
   #phase: Phase;
   readonly #highestRound = new HighestRound();
   /**
-   * The slots of this round: fixed for a decree, cut short where large values are finished, moved up to the log's end
-   * by the probe.
+   * The slots [from, to) of this round. They are fixed for a decree. A finishing round shortens the range if the values
+   * are large, and a probe moves it to the end of the log.
    */
   #from: number;
   #to: number;
@@ -71,7 +73,7 @@ export class Round implements Attempt {
   readonly since: number;
   /** Set once, when the round is over. */
   result: AttemptResult | undefined;
-  /** A value was sent in phase 2: the outcome is open until there is a result. */
+  /** Whether a value was sent in phase 2. If so, it may be chosen even though there is no result yet. */
   sent = false;
 
   constructor(ctx: Context, log: string, task: Task, from: number) {
@@ -86,12 +88,12 @@ export class Round implements Attempt {
     this.#prepare();
   }
 
-  /** The ballot that it proposes at; undefined while it waits. */
+  /** The ballot that the round currently uses; undefined while it backs off. */
   get ballot(): Ballot | undefined {
     return this.#phase.kind === 'waiting' ? undefined : this.#phase.ballot;
   }
 
-  /** How many ballots it took so far. */
+  /** The number of ballots that the round has used so far. */
   get tries(): number {
     return this.#tries;
   }
@@ -151,14 +153,16 @@ export class Round implements Attempt {
     this.#pick(phase.phase1, phase.ballot, phase.refused | phase.full);
   }
 
-  /** A quorum has promised, and `#pick` waits for the other acceptors. */
+  /**
+   * Whether a quorum has promised, but `#pick` still waits for other acceptors to report the value of a chosen slot.
+   */
   get #awaitsAll(): boolean {
     return this.#phase.kind === 'preparing' && this.#phase.phase1.reached;
   }
 
   /**
-   * A quorum has promised: find the value of every slot, then ask for votes. `refused`: the acceptors that refused this
-   * ballot.
+   * Runs once a quorum has promised: determines the value of every slot, and sends the Accepts. `refused` is the bit
+   * mask of the acceptors that rejected this ballot.
    */
   #pick(phase1: Phase1, ballot: Ballot, refused: number): void {
     const ctx = this.#ctx;
@@ -171,8 +175,10 @@ export class Round implements Attempt {
     }
     const all = phase1.choose(this.#from, this.#to);
     if (all.some((found) => found.batch === undefined && found.from < phase1.watermark)) {
-      // R10: the slot is chosen, so it gets no new value. A higher ballot chose it after some of these promises, or a
-      // disk went back. The other acceptors may have the vote. Where one will not say, the next ballot asks again.
+      // R10: a slot below the watermark is chosen, so it must not get a new value although these promises show no vote.
+      // Either a higher ballot chose it after some of the promises, or a disk was rolled back. Wait for the other
+      // acceptors, which may have the vote. If one of them is down or has rejected this ballot, try again with a new
+      // ballot.
       if (((refused | ctx.down) & ~phase1.promised) !== 0) this.#backOff('rejected');
       return;
     }
@@ -198,8 +204,8 @@ export class Round implements Attempt {
   }
 
   /**
-   * The value of slots that phase 1 found free: a no-op below a voted slot; above all votes the own value, if there is
-   * one.
+   * Returns the values for slots that phase 1 found free: no-ops below the highest voted slot, and above it the round's
+   * own value, if it has one.
    */
   #fill(from: number, to: number, phase1: Phase1): Batch | undefined {
     const below = Math.min(to, phase1.highest + 1) - from;
@@ -253,7 +259,7 @@ export class Round implements Attempt {
       count: end - first,
       ms: ctx.now - since,
     });
-    // Only a round that joins the chosen prefix knows a new one.
+    // Advance the watermark only if there is no gap between it and this round's slots.
     if (this.#from <= this.#watermark) this.#watermark = Math.max(this.#watermark, end);
     const chosen = { ballot, from: first, to: end };
     sendTo(ctx, undefined, { kind: 'tell', log: this.log, watermark: this.#watermark, chosen });
@@ -316,7 +322,7 @@ export class Round implements Attempt {
       ballot: phase.ballot,
       ms: ctx.now - phase.since,
     });
-    // This ballot is never used again. The next one is above every ballot that was heard of.
+    // This ballot is never used again. After the backoff, the round takes one above every ballot that it has seen.
     this.#phase = { kind: 'waiting', until: ctx.now + backoffMs(ctx, this.#tries) };
   }
 

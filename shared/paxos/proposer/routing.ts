@@ -1,6 +1,6 @@
 /**
- * Where the proposals of a log go next: to the proposer that leads the log, or into a campaign of this one. It decides
- * by what heartbeats, acceptors and other proposers say about the leader (`Election`, `Candidacy`).
+ * Decides whether the queued proposals of a log are forwarded to its leader or start a campaign at this proposer. It
+ * uses what heartbeats, acceptors and other proposers report about the leader (`Election`, `Candidacy`).
  */
 import type { Ballot } from '../ballot.ts';
 import type { Forwarded, LedChange, LedLog, TakeOver } from '../peers.ts';
@@ -12,9 +12,12 @@ import type { LogProposers } from './log-proposers.ts';
 import { answer, judged, refuse } from './proposals.ts';
 import { backoffMs, type Context, type Proposal } from './context.ts';
 
-/** How many logs without proposals are taken over at a time. A log with a proposal waits behind at most so many. */
+/**
+ * Maximum number of idle logs that are taken over at the same time. A log with a proposal waits behind at most this
+ * many.
+ */
 export const TAKE_OVERS_MAX = 256;
-/** For so many timeouts a proposer tries to take a log over. */
+/** How long a proposer keeps trying to take over a log, in round timeouts. */
 const EAGER_TIMEOUTS = 4;
 
 /** A log whose leader is gone, or has handed it over. */
@@ -29,13 +32,13 @@ export class Routing {
   readonly #election: Election;
   readonly #proposers: LogProposers;
   readonly forwarding: Forwarding;
-  /** Logs that wait for their turn to be taken over, or for a proposal. */
+  /** Logs that are queued to be taken over. A log skips the queue when a proposal for it arrives. */
   readonly #orphans = new Map<string, Orphan>();
-  /** Logs that are being taken over, and when each makes room for the next at the latest. */
+  /** Logs that are being taken over, each with the time after which it no longer counts against `TAKE_OVERS_MAX`. */
   readonly #takeOvers = new Map<string, number>();
   /**
-   * Logs of peers that are gone, by the peer that is to take them over. It may be gone too, and be found out a moment
-   * later.
+   * The logs of dead peers, keyed by the peer that is expected to take them over. They are remembered briefly, because
+   * that peer may turn out to be dead too.
    */
   readonly #leftTo = new Map<number, { readonly until: number; readonly logs: Map<string, LedLog> }>();
 
@@ -53,14 +56,14 @@ export class Routing {
     return this.#election.ledBy(log) ?? leader?.candidacy.leader;
   }
 
-  /** Logs wait for their turn to be taken over. */
+  /** Whether any log is queued to be taken over. */
   get hasOrphans(): boolean {
     return this.#orphans.size > 0;
   }
 
   // ── at the end of a turn ───────────────────────────────────────────────────────────────────────────────────────────
 
-  /** Sends what waits for a log to its leader, or campaigns. */
+  /** Forwards the log's queued proposals to its leader, or starts a campaign. */
   route(leader: LogProposer): void {
     const { candidacy, log } = leader;
     const { self, isDraining } = this.#ctx;
@@ -74,21 +77,28 @@ export class Routing {
     const stays = leader.takeQueue().filter((proposal) => !this.#send(proposal, leader, target));
     if (stays.length === 0) return;
     if (isDraining && this.#proposers.mayResign(log)) {
-      // If this proposer won the log, it would resign at once, and the peer would send the proposals here again.
+      // Refuse instead of campaigning during a shutdown. This proposer would resign as soon as it won, and the peer
+      // would forward the proposals here again.
       for (const proposal of stays) refuse(this.#ctx, proposal, { kind: 'draining' });
       return;
     }
-    // No leader is known, and the peer that forwarded these proposals could only send them here again.
+    // These proposals came from a peer, and no other leader is known. Keep them, because the peer would only forward
+    // them here again.
     for (const proposal of stays) leader.enqueue(proposal);
-    // Acceptors name the very peer that forwards. They would say the same if they were asked again at once.
+    // If acceptors rejected the last campaign because the forwarding peer leads, back off first: they would reject an
+    // immediate retry too.
     if (candidacy.pause(backoffMs(this.#ctx, candidacy.failures))) return;
-    // That peer has only promises, from a campaign that failed, and each new one renews its grace. This one may hold
-    // the rest of them, so that both would wait for ever.
+    // That peer does not really lead: it holds some promises from a failed campaign, and each new campaign renews its
+    // grace period. This proposer may hold the other promises, so override the grace period, or both would wait
+    // forever.
     if (candidacy.wasRefusedAsLed && candidacy.failures >= 2 && !this.#isLed(log)) candidacy.ignoreGrace();
     this.#campaign(leader, 'a peer forwards, and nobody is known to lead');
   }
 
-  /** The proposer that gets the proposals of clients: the leader, or the first that campaigns. */
+  /**
+   * Returns the proposer that should get clients' proposals for the log: the known leader, or else the one that should
+   * campaign.
+   */
   #target({ log, candidacy }: LogProposer): number {
     const self = this.#ctx.self.proposer;
     if (candidacy.ignoresGrace) return self;
@@ -97,7 +107,7 @@ export class Routing {
     return this.#election.first(log, this.#ctx.isDraining ? 'self' : undefined) ?? self;
   }
 
-  /** False when the proposal has to stay here. */
+  /** Forwards or refuses a proposal. Returns false if it must stay in this proposer's queue. */
   #send(proposal: Proposal, leader: LogProposer, target: number): boolean {
     if (proposal.done) return true;
     if (proposal.via !== undefined) return this.#handOn(proposal, proposal.via.peer, leader);
@@ -106,12 +116,12 @@ export class Routing {
   }
 
   /**
-   * A proposal that a peer forwarded goes on, once, to a leader that the peer may not reach. False: no such leader is
-   * known. A proposal from the successor of a move goes back to it.
+   * Forwards a peer's proposal once more, to a leader that the peer may be unable to reach. Returns false if no such
+   * leader is known. A proposal from the successor of a hand-over is returned to that successor.
    */
   #handOn(proposal: Proposal, from: number, { log, candidacy }: LogProposer): boolean {
     if (candidacy.successor === from && this.#election.isAlive(from)) {
-      // A campaign for its proposals would take the log back.
+      // Send the proposal back: campaigning for it would take the log away from the successor again.
       refuse(this.#ctx, proposal, { kind: 'led-elsewhere', proposer: from }, from);
       return true;
     }
@@ -132,30 +142,34 @@ export class Routing {
   // ── after a campaign ───────────────────────────────────────────────────────────────────────────────────────────────
 
   /**
-   * Something happened to a leader. If its campaign failed or it was deposed, decides when the next campaign begins,
-   * and who leads.
+   * Call this after any event at a log proposer. If its campaign has failed or it was deposed, this decides when the
+   * next campaign may begin and whom to regard as the leader.
    */
   review(leader: LogProposer): void {
     this.#proposers.touch(leader);
     const { candidacy } = leader;
     if (!candidacy.takeEnd()) return;
     const ctx = this.#ctx;
-    // The log was handed over: the resignation of its leader reaches the acceptors at any moment.
+    // This proposer is taking over the log, so retry soon: the old leader's resignation should reach the acceptors at
+    // any moment.
     if (candidacy.isEager) return candidacy.waitFor(backoffMs(ctx, 1));
     const named = candidacy.wasOutbid ? undefined : candidacy.leader;
     if (named !== undefined && named !== ctx.self.proposer && this.#election.isAlive(named)) return;
     const { wasRefusedAsLed, failures } = candidacy;
-    // Acceptors still give their leader its grace, and it cannot be heard from here. Another proposer may hear it;
-    // after two refusals this one asks past the grace.
+    // Acceptors still protect a leader whose heartbeats do not reach this proposer. First forward to another proposer,
+    // which may reach that leader. After two rejections, override the grace period.
     const isStubborn = wasRefusedAsLed && failures >= 2;
     if (candidacy.wasOutbid || isStubborn) candidacy.ignoreGrace();
     candidacy.follow(wasRefusedAsLed && !isStubborn ? this.#election.first(leader.log, 'self') : undefined);
     candidacy.waitFor(wasRefusedAsLed ? ctx.options.timeoutMs / 2 : backoffMs(ctx, failures));
   }
 
-  // ── what peers say ─────────────────────────────────────────────────────────────────────────────────────────────────
+  // ── messages from peers ────────────────────────────────────────────────────────────────────────────────────────────
 
-  /** A peer has begun or ceased to lead logs. An idle leader here may have been overtaken. */
+  /**
+   * Handles a change in the logs that a peer leads. If this proposer leads one of the added logs, it may have been
+   * deposed without noticing.
+   */
   onLedChange(from: number, message: LedChange): void {
     this.#election.onLedChange(from, message);
     for (const { log } of message.added) {
@@ -164,7 +178,7 @@ export class Routing {
     }
   }
 
-  /** A peer answers a proposal that it was given. */
+  /** Handles a peer's answer to a forwarded proposal. */
   onForwarded(message: Forwarded): void {
     const outgoing = this.forwarding.take(message);
     if (outgoing === undefined) return;
@@ -176,11 +190,14 @@ export class Routing {
     answer(this.#ctx, proposal, judged(proposal, given));
   }
 
-  /** The peer did not propose it, and may have named a leader. */
+  /**
+   * Queues a forwarded proposal again after the peer has returned it as UNAVAILABLE. `leads` is the leader that the
+   * peer suggested, if any.
+   */
   #onReturned({ proposal, peer }: Outgoing, leads: number | undefined): void {
     const { log } = proposal;
-    // A peer names this proposer only if it has moved the log here. Until the move has failed, it sends every proposal
-    // back.
+    // A peer suggests this proposer only if it has handed the log over to it. The peer returns every proposal until
+    // that hand-over times out.
     const isSuccessor = leads === this.#ctx.self.proposer;
     if (isSuccessor && this.#ctx.isDraining) return refuse(this.#ctx, proposal, { kind: 'draining' });
     const { candidacy } = this.#proposers.of(log);
@@ -189,7 +206,7 @@ export class Routing {
     if (named !== undefined && !this.#election.isAlive(named)) candidacy.onLeaderUnreachable();
     candidacy.waitAtLeast(backoffMs(this.#ctx, leads === undefined ? 2 : 0));
     this.#proposers.enqueue(proposal);
-    // The hand-over may have been lost.
+    // The peer's `take-over` message may have been lost, so act as if it had arrived.
     if (isSuccessor && !candidacy.isEager && !this.#isLed(log)) this.onTakeOver(peer, { kind: 'take-over', log });
   }
 
@@ -200,7 +217,10 @@ export class Routing {
     if (!this.#ctx.isDraining) this.#succeedInTurn(log, { peer: from, ballot, isHandedOver: true });
   }
 
-  /** A peer is gone: the first in line takes over what it led, and what it was given comes back. */
+  /**
+   * Handles a dead peer: each log that it led is taken over by the proposer that is next in line, and the proposals
+   * forwarded to it are queued here again.
+   */
   onPeerGone(peer: number, led: readonly LedLog[]): void {
     const left = [...(this.#leftTo.get(peer)?.logs.values() ?? [])].filter(({ log }) => !this.#isLed(log));
     this.#leftTo.delete(peer);
@@ -244,7 +264,7 @@ export class Routing {
     else this.takeOver(leader, `proposer ${peer} is silent`, true);
   }
 
-  /** Takes over a log that waits for that, unless it has found a leader meanwhile. */
+  /** Starts taking over a log that is queued for that, unless it has got a leader meanwhile. */
   #adopt(log: string): void {
     const orphan = this.#orphans.get(log);
     if (orphan === undefined) return;
@@ -252,7 +272,10 @@ export class Routing {
     if (!this.#isLed(log) && !this.#ctx.isDraining) this.#succeed(log, orphan);
   }
 
-  /** A take-over has ended when the session table is there, or when it was given up. Others begin in its place. */
+  /**
+   * Starts queued take-overs as running ones end. A take-over ends when the session table has arrived, or when it times
+   * out or is abandoned.
+   */
   #adoptNext(): void {
     for (const [log, until] of this.#takeOvers)
       if (this.#ctx.now >= until || this.#proposers.find(log)?.hasTable !== false) this.#takeOvers.delete(log);
@@ -269,11 +292,12 @@ export class Routing {
   }
 
   /**
-   * Proposals come back from a leader that did not answer in two timeouts, and the next campaign may go past its grace.
+   * Takes back the proposals that a leader has not answered within two timeouts. The next campaign may override that
+   * leader's grace period.
    */
   onTick(): void {
     const { now, options } = this.#ctx;
-    // Those that are answered already are only forgotten (R14).
+    // R14: also remove proposals that have expired meanwhile. `takeBack` drops those instead of returning them.
     const isOver = ({ at, proposal }: Outgoing): boolean => proposal.done || now - at >= 2 * options.timeoutMs;
     for (const proposal of this.forwarding.takeBack(isOver)) {
       this.#proposers.of(proposal.log).candidacy.ignoreGrace();
@@ -287,7 +311,8 @@ export class Routing {
     const leader = this.#proposers.find(proposal.log);
     switch (leader?.state) {
       case 'leading':
-        // Without the table nothing is sent from here, also not what went to an earlier leader.
+        // A leader sends nothing without the session table, not even proposals that were already sent to an earlier
+        // leader.
         if (!leader.hasTable) return 'session-table';
         return proposal.sent ? 'votes' : 'pipeline';
       case 'asking':

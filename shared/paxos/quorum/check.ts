@@ -1,5 +1,5 @@
 /**
- * The intersections of quorums, set by set (R7). With at most 7 acceptors there are 128 sets, so all of them are checked. Every superset
+ * Checks that quorums intersect (R7) by brute force: with at most 7 acceptors, there are only 128 sets. Every superset
  * of a quorum is a quorum.
  */
 import { assert } from '../../base/assert.ts';
@@ -12,14 +12,17 @@ export interface Rule {
   readonly fast: ((members: number) => boolean) | undefined;
 }
 
-/** The same as a table: 1 for every set that is a quorum. */
+/** A `Rule` as lookup tables, indexed by the bit mask of a set of acceptors. An entry is 1 if the set is a quorum. */
 export interface Tables {
   readonly phase1: Uint8Array;
   readonly phase2: Uint8Array;
   readonly fast: Uint8Array | undefined;
 }
 
-/** Quorums without a common acceptor: one of phase 1, and one of phase 2 or two fast ones. */
+/**
+ * A counterexample to R7: a phase-1 quorum that has no acceptor in common with one phase-2 quorum, or with two fast
+ * quorums.
+ */
 export interface Miss {
   readonly phase: 'phase2' | 'fast';
   readonly sets: readonly number[];
@@ -85,7 +88,8 @@ export function leastFast(
 ): number {
   const one = tableOf(n, phase1);
   const weights = Array.from({ length: 1 << n }, (_, members) => weightOf(members));
-  // A smaller weight allows more quorums, so nothing below an unsafe weight is safe.
+  // A smaller threshold allows more quorums, so all thresholds below an unsafe one are unsafe, and a binary search
+  // works.
   const below = Array.from({ length: most - 1 }, (_, at) => at + 1);
   const isUnsafe = (weight: number): boolean => {
     const fast = Uint8Array.from(weights, (each) => (each >= weight ? 1 : 0));

@@ -20,7 +20,7 @@ export { bitCount };
 export interface QuorumSystem {
   /** Acceptors in the configuration. */
   readonly size: number;
-  /** For people: `majority: any 2 of 3`. */
+  /** A description for operators, such as `majority: any 2 of 3`. */
   readonly name: string;
   /** The setting that creates this system, in canonical form: `majority`, `sizes:3,2,3`. Part of the configuration id. */
   readonly setting: string;
@@ -31,8 +31,9 @@ export interface QuorumSystem {
   /** Votes of this set at one fast ballot choose a value (R9). Always false if the system has no fast quorums. */
   readonly isFast: (members: number) => boolean;
   /**
-   * Whether a value may have been chosen at a fast ballot, if `asked` replied and `voters` of them voted for it: some fast quorum R has R
-   * ∩ asked within the voters (R8). By sizes: voters ≥ asked + qf − n.
+   * Whether a value may have been chosen at a fast ballot, given that the acceptors in `asked` replied and those in
+   * `voters` voted for it (R8). That is so if, for some fast quorum R, R ∩ asked is a subset of `voters`. By sizes:
+   * voters ≥ asked + qf − n.
    */
   readonly couldBeFast: (voters: number, asked: number) => boolean;
   /** The minimal quorums: removing any acceptor leaves no quorum. */
@@ -213,7 +214,7 @@ export function explicit(acceptors: Acceptors, sets: ExplicitSets): QuorumSystem
     phase2,
     fast,
     numbers: () => '',
-    // With this phase 1, these are all sets that may choose a value.
+    // Suggest safe settings that keep the given phase-1 quorums.
     nearest: (miss) =>
       miss.phase === 'phase2' ? [text(phase1, safePhase2)] : [text(phase1, phase2, safeFast()), text(phase1, phase2)],
   });
@@ -228,7 +229,10 @@ interface Sum {
   readonly most: number;
 }
 
-/** `given`: the fast threshold in the setting, undefined if `fast` is the least safe one. */
+/**
+ * Builds a system from weight thresholds. `given` is the fast threshold in the setting, or undefined if `fast` was
+ * computed as the least safe one.
+ */
 function byWeight(sum: Sum, q1: number, q2: number, fast: number, given: number | undefined): QuorumSystem {
   const { ids, most, weightOf, text } = sum;
   const asked = given === undefined ? [q1, q2] : [q1, q2, given];
@@ -346,9 +350,9 @@ function refuseMisses(ids: readonly number[], family: Family, tables: Tables): v
 
 /** How many acceptors may fail while a phase still has a quorum. */
 export interface Survives {
-  /** Regardless of which ones fail. */
+  /** The number of failures survived whichever acceptors fail. */
   readonly any: number;
-  /** At best, if the right ones fail. */
+  /** The number of failures survived in the best case. */
   readonly best: number;
 }
 

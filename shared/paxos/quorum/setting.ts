@@ -10,7 +10,7 @@
 import { SynodError } from '../../base/errors.ts';
 import { bySize, explicit, grid, majority, weighted, type QuorumSystem } from './quorum.ts';
 
-/** The form of a quorum setting; follows "must be". */
+/** The syntax of a quorum setting, worded to follow "must be" in an error message. */
 export const QUORUM_FORMS =
   'majority, sizes:Q1,Q2[,QF], grid:ROWSxCOLUMNS, weighted:ID=WEIGHT,…:Q1,Q2[,QF] or sets:ID+ID,…/ID+ID,…[/ID+ID,…] ' +
   '(phase 1 / phase 2 / fast)';
@@ -105,7 +105,7 @@ function splitOnce(text: string, at: string): readonly string[] {
   return place < 0 ? [text] : [text.slice(0, place), text.slice(place + 1)];
 }
 
-/** Whole numbers below 100,000 with a separator; undefined for anything else. */
+/** Parses whole numbers below 100,000 that are separated by `sign`. Returns undefined for any other text. */
 function numbers(text: string, sign: string): number[] | undefined {
   const parts = text.split(sign);
   return parts.every((part) => /^\d{1,5}$/.test(part)) ? parts.map(Number) : undefined;
