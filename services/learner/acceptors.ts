@@ -54,7 +54,7 @@ export interface AcceptorsPorts {
   readonly onFatal: (error: unknown) => void;
 }
 
-export interface HeardAcceptor {
+export interface TrackedAcceptor {
   readonly position: number;
   readonly id: number;
   /**
@@ -66,14 +66,14 @@ export interface HeardAcceptor {
   start: Remembered | undefined;
   /** Why the state is not `heard`, for status output and errors. */
   reason: string;
-  heardAt: number;
+  lastFrameAt: number;
   /** The number of probes sent since the acceptor's last frame. */
   unanswered: number;
   /**
    * Set while the acceptor reports that this learner's probes do not arrive: the number of such reports in a row, and
    * the number of probes sent since the first.
    */
-  unheard: { said: number; probes: number } | undefined;
+  lostProbes: { reports: number; probes: number } | undefined;
   /**
    * Until this time, another acceptor is preferred as the source of values, because this one fell behind the others.
    */
@@ -98,11 +98,11 @@ const UNANSWERED_MAX = 5;
  * An acceptor must report missing probes this many times in a row. It does so once after any short pause, and the
  * response that corrects this can wait behind votes for seconds.
  */
-const UNHEARD_SAID_MIN = 3;
+const LOST_PROBE_REPORTS_MIN = 3;
 
 export class Acceptors {
   readonly #ports: AcceptorsPorts;
-  all: readonly HeardAcceptor[] = [];
+  all: readonly TrackedAcceptor[] = [];
   #preferred = 0;
   #source = 0;
   /** A bit set, by position, of the acceptors that have finished listing their logs since this learner started. */
@@ -124,9 +124,9 @@ export class Acceptors {
       state: 'down',
       start: undefined,
       reason: 'not connected yet',
-      heardAt: -Infinity,
+      lastFrameAt: -Infinity,
       unanswered: 0,
-      unheard: undefined,
+      lostProbes: undefined,
       slowUntil: -Infinity,
       memberList: 0,
     }));
@@ -154,9 +154,9 @@ export class Acceptors {
    * a message that explains what is missing; `trouble` supplies an acceptor's connection error. Linearizable reads need
    * a phase-1 quorum, and check that themselves.
    */
-  hears(quorum: QuorumSystem, trouble: (acceptor: number) => string | undefined): true | string {
+  checkQuorum(quorum: QuorumSystem, trouble: (acceptor: number) => string | undefined): true | string {
     if (quorum.isPhase2(this.answering)) return true;
-    const whyNot = ({ state, position, reason, unanswered }: HeardAcceptor): string =>
+    const whyNot = ({ state, position, reason, unanswered }: TrackedAcceptor): string =>
       state === 'heard'
         ? `it is connected, but has not answered the last ${unanswered} probes`
         : (trouble(position) ?? reason);
@@ -172,13 +172,17 @@ export class Acceptors {
    * learner, no phase-2 quorum is left; otherwise true. Only such explicit reports count, because missing responses may
    * just be delayed behind votes, at all learners at once.
    */
-  isHeard(quorum: QuorumSystem): true | string {
-    const deaf = this.all.filter(
-      ({ unheard }) => unheard !== undefined && unheard.said >= UNHEARD_SAID_MIN && unheard.probes >= UNANSWERED_MAX,
+  checkProbesArrive(quorum: QuorumSystem): true | string {
+    const unreached = this.all.filter(
+      ({ lostProbes }) =>
+        lostProbes !== undefined && lostProbes.reports >= LOST_PROBE_REPORTS_MIN && lostProbes.probes >= UNANSWERED_MAX,
     );
-    if (deaf.length === 0 || quorum.isPhase2(deaf.reduce((set, each) => set & ~(1 << each.position), this.answering)))
+    if (
+      unreached.length === 0 ||
+      quorum.isPhase2(unreached.reduce((set, each) => set & ~(1 << each.position), this.answering))
+    )
       return true;
-    return `its messages reach no quorum (${quorum.name}); ${deaf.map(({ id }) => `acceptor ${id} does not hear it`).join('; ')}`;
+    return `its messages reach no quorum (${quorum.name}); ${unreached.map(({ id }) => `acceptor ${id} does not hear it`).join('; ')}`;
   }
 
   /**
@@ -195,11 +199,11 @@ export class Acceptors {
    * Records an acceptor's echo of this learner's heartbeat. A `pulse` of 0 means that the acceptor receives no
    * heartbeats.
    */
-  pulsed(acceptor: number, pulse: number): void {
+  onPulse(acceptor: number, pulse: number): void {
     const from = this.all[acceptor];
     if (from === undefined) return;
-    const { said = 0, probes = 0 } = from.unheard ?? {};
-    from.unheard = pulse > 0 ? undefined : { said: said + 1, probes };
+    const { reports = 0, probes = 0 } = from.lostProbes ?? {};
+    from.lostProbes = pulse > 0 ? undefined : { reports: reports + 1, probes };
   }
 
   /** Builds the first message of a new stream to an acceptor. */
@@ -240,13 +244,13 @@ export class Acceptors {
   }
 
   /** Handles the end of the stream to an acceptor. */
-  lost(acceptor: number, reason: string): void {
+  onStreamEnd(acceptor: number, reason: string): void {
     const from = this.all[acceptor];
     if (from === undefined) return;
     if (from.state !== 'down') this.#ports.log.warn({ acceptor: from.id, reason }, 'an acceptor is not heard any more');
     from.state = 'down';
     from.start = undefined;
-    from.unheard = undefined;
+    from.lostProbes = undefined;
     from.reason = reason;
     this.#ports.onDown(acceptor);
     this.#chooseSource();
@@ -256,10 +260,10 @@ export class Acceptors {
    * Handles a frame from an acceptor. Its messages are passed on only if the acceptor's welcome passed the disk checks
    * (R5).
    */
-  heard(acceptor: number, frame: FollowFrame): void {
+  onFrame(acceptor: number, frame: FollowFrame): void {
     const from = this.all[acceptor];
     if (from === undefined) return;
-    from.heardAt = this.#ports.clock.now();
+    from.lastFrameAt = this.#ports.clock.now();
     from.unanswered = 0;
     try {
       if (frame.welcome !== undefined) this.#onWelcome(from, frame.welcome);
@@ -280,18 +284,18 @@ export class Acceptors {
       else this.#ports.onMessage(acceptor, message);
   }
 
-  #onTip(from: HeardAcceptor, tip: Tip): void {
+  #onTip(from: TrackedAcceptor, tip: Tip): void {
     if (tip.id !== PROBE_ID) return this.#ports.onTip(from.position, tip);
     if (tip.isIncomplete === true) return;
     const bit = 1 << from.position;
     if ((this.#named & bit) === 0) this.#ports.soon(() => (this.#named |= this.all.includes(from) ? bit : 0));
   }
 
-  #onMembers(from: HeardAcceptor, members: ClusterMembers): void {
+  #onMembers(from: TrackedAcceptor, members: ClusterMembers): void {
     const { replica, onMembers, onFatal } = this.#ports;
     from.memberList = Math.max(from.memberList, members.number);
     if (members.number <= (replica.known.members()?.number ?? 0)) return;
-    replica.known.keepMembers(members);
+    replica.known.setMembers(members);
     replica.save().catch(onFatal);
     onMembers(members);
   }
@@ -301,7 +305,7 @@ export class Acceptors {
    * members could count the report together with the last one of a removed learner, and trim too early. And acceptors
    * discard the reports of a learner that is not on the list.
    */
-  #mayReportTo({ memberList }: HeardAcceptor): boolean {
+  #mayReportTo({ memberList }: TrackedAcceptor): boolean {
     const { replica, id } = this.#ports;
     const list = replica.known.members();
     return list === undefined || (memberList >= list.number && findMember(list, { role: 'learner', id }) !== undefined);
@@ -314,7 +318,7 @@ export class Acceptors {
   probe(): void {
     for (const each of this.all) {
       each.unanswered++;
-      if (each.unheard !== undefined) each.unheard.probes++;
+      if (each.lostProbes !== undefined) each.lostProbes.probes++;
       this.send(each.position, PROBE);
     }
   }
@@ -325,13 +329,13 @@ export class Acceptors {
    */
   tick(isBehind: boolean): void {
     const source = this.all[this.#source];
-    const newest = Math.max(...this.all.map(({ heardAt }) => heardAt));
-    if (isBehind && source !== undefined && newest - source.heardAt > SLOW_MS)
+    const newest = Math.max(...this.all.map(({ lastFrameAt }) => lastFrameAt));
+    if (isBehind && source !== undefined && newest - source.lastFrameAt > SLOW_MS)
       source.slowUntil = this.#ports.clock.now() + SLOW_FOR_MS;
     this.#chooseSource();
   }
 
-  #onWelcome(from: HeardAcceptor, welcome: Welcome): void {
+  #onWelcome(from: TrackedAcceptor, welcome: Welcome): void {
     const { replica, log, onFatal, onUp } = this.#ports;
     const roster = this.#roster;
     // The acceptor compares rosters too, but this learner may have sent its hello before it knew any roster.
@@ -352,7 +356,7 @@ export class Acceptors {
     from.reason = '';
     log.info({ acceptor: from.id, start: welcome.start }, 'an acceptor is heard');
     const first = roster === undefined ? welcome.roster : undefined;
-    if (first !== undefined) replica.known.keepRoster(first);
+    if (first !== undefined) replica.known.setRoster(first);
     if (kept !== before || first !== undefined) {
       replica.known.remember(from.id, kept);
       // R5: save the record now. If all logs are idle, the next regular save may be a long time away.
@@ -365,7 +369,7 @@ export class Acceptors {
     if ((this.#named & (1 << from.position)) === 0) this.send(from.position, PROBE);
   }
 
-  #ignore(from: HeardAcceptor, reason: string): void {
+  #ignore(from: TrackedAcceptor, reason: string): void {
     from.state = 'contradicted';
     from.reason = reason;
     this.#ports.log.error({ acceptor: from.id, reason }, 'an acceptor is ignored');
@@ -383,12 +387,12 @@ export class Acceptors {
         const position = (this.#preferred + i) % length;
         const candidate = this.all[position];
         if (candidate?.state !== 'heard' || (!takesSlow && candidate.slowUntil > now)) continue;
-        this.#wish(position);
+        this.#switchSource(position);
         return;
       }
   }
 
-  #wish(position: number): void {
+  #switchSource(position: number): void {
     const before = this.#source;
     if (position === before) return;
     this.#source = position;
@@ -397,6 +401,6 @@ export class Acceptors {
   }
 }
 
-function answers({ state, unanswered }: HeardAcceptor): boolean {
+function answers({ state, unanswered }: TrackedAcceptor): boolean {
   return state === 'heard' && unanswered < UNANSWERED_MAX;
 }

@@ -2,7 +2,7 @@
  * A learner's in-memory state for one log, apart from the log's data. Only `FollowedLogs.transition` changes `state`.
  */
 import type { Fifo } from '../../shared/base/fifo.ts';
-import type { Copy, CopyQuestion } from '../../shared/replica/parts.ts';
+import type { Copy, CopyQuery } from '../../shared/replica/parts.ts';
 import type { ChosenBatch, Stopped } from '../../shared/replica/types.ts';
 
 export type LogState =
@@ -40,16 +40,16 @@ export interface CopyAttempts {
    * for backoff.
    */
   failures: number;
-  passed: number;
+  skipped: number;
   /** A round robin counter, so that each attempt asks a different learner. */
   turn: number;
   /**
    * The learner to ask next: either it sent the last copy and is keeping the entries that follow, or it has just
    * connected.
    */
-  giver: number | undefined;
+  preferred: number | undefined;
   /** The learners that responded that they have no more of the log, each with the request that it responded to. */
-  readonly lacking: Map<number, CopyQuestion>;
+  readonly lacking: Map<number, CopyQuery>;
 }
 
 export class FollowedLog {

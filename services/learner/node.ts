@@ -180,7 +180,7 @@ export class LearnerNode {
     const ticker = (ms: number, tick: () => boolean): Ticker => new Ticker(clock, ms, timing.tickMs, tick);
     this.#fetching = ticker(timing.heartbeatMs / 5, () => this.#fetchMissing());
     this.#storing = [
-      ticker(timing.heartbeatMs, () => this.backlog.look()),
+      ticker(timing.heartbeatMs, () => this.backlog.checkSpace()),
       ticker(Math.min(options.saveMs, timing.heartbeatMs), () => this.saving.tick()),
       ticker(timing.roundMs / 2, () => this.#held.tick()),
     ];
@@ -237,7 +237,7 @@ export class LearnerNode {
       this.#stops.push(() => ticker.stop());
     }
     this.#stops.push(
-      everyBeat(clock, timing.tickMs, () => this.#keepHouse()),
+      everyBeat(clock, timing.tickMs, () => this.#tick()),
       everyBeat(clock, compareMs, () => this.comparison.tick()),
       everyMs(clock, checkMs, () => {
         if (!this.#check.isRunning) this.#check.begin();
@@ -274,7 +274,7 @@ export class LearnerNode {
    */
   reconfigure(configuration: Configuration): void {
     this.quorum = quorumOf(configuration);
-    this.replica.known.keepLater(configuration);
+    this.replica.known.setConfiguration(configuration);
     this.replica.save().catch(this.#ports.onFatal);
     this.acceptors.begin(idsOf(configuration), this.#preferredAcceptor);
     this.applier.post({ kind: 'configured', quorum: this.quorum, source: this.#preferredAcceptor });
@@ -302,10 +302,10 @@ export class LearnerNode {
    * Returns the logs that are blocked here and in which none of the `others` is further ahead, so that clients would
    * gain nothing by moving.
    */
-  heldUpEverywhere(others: readonly number[]): string[] {
+  blockedEverywhere(others: readonly number[]): string[] {
     const isNoFurther = (log: string, id: number): boolean =>
       (this.agreement.heldBy(id, log) ?? 0) <= (this.replica.progress(log)?.next ?? 0);
-    return this.applier.heldUp().filter((log) => others.every((id) => isNoFurther(log, id)));
+    return this.applier.blockedLogs().filter((log) => others.every((id) => isNoFurther(log, id)));
   }
 
   /**
@@ -411,7 +411,7 @@ export class LearnerNode {
   async adopt(log: FollowedLog, copy: CopyIn, learner: number): Promise<void> {
     const { name, majority } = log;
     this.replica.adopt(copy, learner);
-    this.agreement.doubt(name);
+    this.agreement.forgetMatches(name);
     this.agreement.copied(this.id, name, this.replica.progress(name)?.source ?? 0, copy.header.next);
     if (name === RETENTION_LOG) this.retention.readAgain();
     this.followed.transition(name, { kind: 'copied' });
@@ -441,7 +441,7 @@ export class LearnerNode {
     this.#held.changed(name);
     this.#wakeStoring();
     if (!hasNewFault) return;
-    this.agreement.doubt(name);
+    this.agreement.forgetMatches(name);
     this.applier.post({ kind: 'stopped', log: name });
     this.comparison.changed(name);
     // Scan the disk when a state machine fails, because a corrupt key can make a correct command throw.
@@ -486,7 +486,7 @@ export class LearnerNode {
       },
       onMessage: (acceptor, message) => {
         if (this.ended.has(message.log)) this.ended.remind(acceptor, message.log);
-        else if (this.placement.follows(message.log)) this.applier.heard(acceptor, message);
+        else if (this.placement.follows(message.log)) this.applier.onMessage(acceptor, message);
       },
       onEnded: (acceptor, name) => this.ended.dropped(acceptor, name),
       onTip: (acceptor, tip) => this.#readIndex.onTip(acceptor, tip),
@@ -498,7 +498,7 @@ export class LearnerNode {
         this.placement.onMembers();
         this.#ports.onMembers?.(members);
       },
-      onUnreported: (acceptor) => this.#held.tellAll(acceptor),
+      onUnreported: (acceptor) => this.#held.reportAll(acceptor),
       onDown: (acceptor) => this.applier.post({ kind: 'acceptor-down', acceptor }),
     });
   }
@@ -510,7 +510,7 @@ export class LearnerNode {
   }
 
   #fetchMissing(): boolean {
-    for (const [log, slot] of this.waiting.impatient((name) => this.machine.seen(name)))
+    for (const [log, slot] of this.waiting.overdue((name) => this.machine.seen(name)))
       this.applier.post({ kind: 'wanted', log, slot });
     this.applier.tick();
     // Save early if the backlog is full. Applied but unsaved changes count towards it, and new votes are dropped until
@@ -519,7 +519,7 @@ export class LearnerNode {
     return this.waiting.length > 0 || this.applier.needsTick;
   }
 
-  #keepHouse(): void {
+  #tick(): void {
     this.acceptors.tick(this.machine.behind > 0);
     this.#awaited.tick();
     this.ended.tick();
@@ -569,8 +569,8 @@ export class LearnerNode {
    */
   #discardUnnamed(): void {
     if (this.#wholeTicks === WHOLE_TICKS) return;
-    const isHeard = this.quorum.isPhase1(this.acceptors.connected) && this.acceptors.knowsAllLogs(this.quorum);
-    const isWhole = isHeard && this.followed.stoppedCount === 0 && this.missing.all().length === 0;
+    const hasQuorum = this.quorum.isPhase1(this.acceptors.connected) && this.acceptors.knowsAllLogs(this.quorum);
+    const isWhole = hasQuorum && this.followed.stoppedCount === 0 && this.missing.all().length === 0;
     this.#wholeTicks = isWhole ? this.#wholeTicks + 1 : 0;
     if (this.#wholeTicks === WHOLE_TICKS) this.replica.discardUnnamed();
   }

@@ -4,7 +4,7 @@ import { SynodError } from '../../shared/base/errors.ts';
 import { isProbeLog } from '../../shared/base/limits.ts';
 import type { Timing } from '../../shared/base/timing.ts';
 import type { LearnerNode } from './node.ts';
-import { reused } from './reused.ts';
+import { cachedWhileBehind } from './reused.ts';
 
 /** A learner with more missing slots than this counts as catching up, and is not ready. */
 const LAG_SLOTS_MAX = 100_000;
@@ -33,35 +33,35 @@ export class Readiness {
    * Updates `stalled`, and asks the other learners whether they have more of those logs. The checks only read the
    * responses, so call this periodically.
    */
-  readonly look: () => void;
+  readonly refresh: () => void;
 
   constructor(node: LearnerNode, ports: ReadinessPorts) {
     this.#node = node;
     this.#ports = ports;
     this.#startedAt = ports.clock.now();
-    this.look = this.#reused(() => {
-      this.stalled = this.#stuck.look(node.machine.unsettled(), ports.clock.now()).stalled;
+    this.refresh = this.#reused(() => {
+      this.stalled = this.#stuck.update(node.machine.unsettled(), ports.clock.now()).stalled;
       node.comparison.askAbout(this.stalled);
     });
   }
 
   /** The number of logs that lack slots and have made no progress for two minutes. */
   get stuck(): number {
-    return this.#stuck.look(this.#node.machine.unsettled(), this.#ports.clock.now()).stuck.length;
+    return this.#stuck.update(this.#node.machine.unsettled(), this.#ports.clock.now()).stuck.length;
   }
 
   /** Returns true if a quorum of acceptors is connected and answering, and otherwise a message that says why not. */
-  hears(): true | string {
-    return this.#node.acceptors.hears(this.#node.quorum, this.#ports.trouble);
+  checkQuorum(): true | string {
+    return this.#node.acceptors.checkQuorum(this.#node.quorum, this.#ports.trouble);
   }
 
   /**
    * Returns a message for clients if this learner cannot learn for lack of a quorum of acceptors. Undefined if it has
    * one, or has only just started.
    */
-  deafness(): string | undefined {
+  whyNoQuorum(): string | undefined {
     const { clock, timing } = this.#ports;
-    const hears = this.hears();
+    const hears = this.checkQuorum();
     if (hears === true || clock.now() - this.#startedAt < 2 * timing.callMs) return undefined;
     return `this learner hears too few acceptors: ${hears}`;
   }
@@ -71,7 +71,7 @@ export class Readiness {
    * subscriber adopts the id that it receives, and this learner's may be mistyped.
    */
   requireConfirmed(): void {
-    const hears = this.hears();
+    const hears = this.checkQuorum();
     if (hears === true || this.#node.acceptors.knowsAllLogs(this.#node.quorum)) return;
     throw new SynodError(
       'UNAVAILABLE',
@@ -85,8 +85,8 @@ export class Readiness {
     const copies = this.#reused(() => this.#checkCopies());
     return {
       acceptors: () => {
-        const hears = this.hears();
-        return hears === true ? node.acceptors.isHeard(node.quorum) : hears;
+        const hears = this.checkQuorum();
+        return hears === true ? node.acceptors.checkProbesArrive(node.quorum) : hears;
       },
       lag: () => {
         const lag = missingSlots();
@@ -111,7 +111,7 @@ export class Readiness {
     const node = this.#node;
     const connected = this.#ports.connected();
     const noFurther = node.comparison.noFurtherElsewhere(connected);
-    return node.lag([...node.missing.lost(), ...node.heldUpEverywhere(connected), ...noFurther]);
+    return node.lag([...node.missing.lost(), ...node.blockedEverywhere(connected), ...noFurther]);
   }
 
   #checkCopies(): true | string {
@@ -137,7 +137,7 @@ export class Readiness {
   }
 
   #reused<T>(pass: () => T): () => T {
-    return reused(pass, this.#node.machine, this.#ports.clock);
+    return cachedWhileBehind(pass, this.#node.machine, this.#ports.clock);
   }
 }
 
@@ -163,7 +163,7 @@ export class StuckLogs {
    * Returns which of these logs lack slots and have applied none for ten seconds (`stalled`) or two minutes (`stuck`).
    * Call this periodically.
    */
-  look(logs: Iterable<Progress>, now: number): { readonly stalled: string[]; readonly stuck: string[] } {
+  update(logs: Iterable<Progress>, now: number): { readonly stalled: string[]; readonly stuck: string[] } {
     const before = this.#behind;
     this.#behind = new Map();
     for (const { log, applied, head } of logs) {

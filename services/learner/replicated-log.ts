@@ -245,11 +245,11 @@ class SessionLog {
   /** The number of consecutive streams that timed out, up to 2. Each doubles the timeout of the next stream. */
   #silences = 0;
   /** Why the last attempt failed, for error messages. */
-  #trouble = '';
+  #lastFailure = '';
   /**
    * One above the highest slot of a store's command that was chosen, but whose caller timed out before it was applied.
    */
-  #givenUp = 0;
+  #abandonedBelow = 0;
   #usedAt = 0;
 
   constructor(log: string, ports: ReplicatedLogPorts) {
@@ -350,7 +350,7 @@ class SessionLog {
     const session = this.#session;
     // Send nothing new until the commands of timed-out callers are applied. Each timeout frees room in the window, so
     // the unapplied backlog could otherwise grow without bound.
-    const isBehind = this.#givenUp > 0 && this.#applied < this.#givenUp;
+    const isBehind = this.#abandonedBelow > 0 && this.#applied < this.#abandonedBelow;
     if (session.isOver || isBehind) return [];
     const taken: Pending[] = [];
     const lastSequence = this.#acknowledged + LIMITS.sessionWindow;
@@ -438,13 +438,13 @@ class SessionLog {
         this.#session.number = event.session;
         link.isWelcome = true;
         this.#refusals = 0;
-        this.#trouble = '';
+        this.#lastFailure = '';
         this.#follow(link, event.leader);
         return this.#flushSoon();
       case 'chosen':
         for (const pending of this.#sentAmong(event)) {
           this.#chosen(pending, event.firstSlot + pending.sequence - event.firstSequence);
-          this.#answerIfKept(pending);
+          this.#resolveFromStoredResult(pending);
         }
         return this.#follow(link, event.leader);
       case 'refused':
@@ -477,7 +477,7 @@ class SessionLog {
   }
 
   #onBroken({ proposer, isWelcome }: Link, error: SynodError): void {
-    this.#trouble = error.message;
+    this.#lastFailure = error.message;
     const { clock, timing } = this.#ports;
     // Avoid the proposer only briefly if it had accepted this stream, because it may just have been slow for a moment.
     this.#failed = { proposer, until: clock.now() + (isWelcome ? timing.tickMs : timing.stallMs) };
@@ -508,7 +508,7 @@ class SessionLog {
       this.#roundTrip.measured(this.#ports.clock.now() - pending.since);
       this.#backoff.reset();
       this.#silentMs = this.#silences = 0;
-      this.#trouble = '';
+      this.#lastFailure = '';
     }
     pending.slot = slot;
     this.#move(pending, 'chosen');
@@ -519,7 +519,7 @@ class SessionLog {
    * Resolves a command with a request id from its stored result, if its slot is already applied. That happens when an
    * earlier attempt took effect, or when the slot arrived in a copy of the log.
    */
-  #answerIfKept(pending: Pending): void {
+  #resolveFromStoredResult(pending: Pending): void {
     const { tag, state, slot } = pending;
     if (tag === undefined || state !== 'chosen' || slot >= this.#applied) return;
     const { followed, replica } = this.#ports.learner;
@@ -534,7 +534,7 @@ class SessionLog {
   }
 
   #refused(pending: Pending, error: SynodError): void {
-    this.#trouble = error.message;
+    this.#lastFailure = error.message;
     pending.isInDoubt ||= error.outcome === 'unknown';
     this.#move(pending, 'unsent');
     // Leave transient refusals to be retried, except a full table of request ids: room appears only after minutes, and
@@ -592,7 +592,7 @@ class SessionLog {
     const now = clock.now();
     let [leftMs, wanted] = [Infinity, -1];
     for (const pending of [...this.#numbered.values(), ...this.#queue.toArray()]) {
-      this.#answerIfKept(pending);
+      this.#resolveFromStoredResult(pending);
       if (pending.state === 'done') continue;
       const error = this.#whyOver(pending, now - pending.since);
       if (pending.state === 'chosen') wanted = Math.max(wanted, pending.slot);
@@ -602,11 +602,11 @@ class SessionLog {
         continue;
       }
       if (pending.state === 'chosen' && isStoreLog(this.#log))
-        this.#givenUp = Math.max(this.#givenUp, pending.slot + 1);
+        this.#abandonedBelow = Math.max(this.#abandonedBelow, pending.slot + 1);
       this.#fail(pending, error);
     }
     this.#queue.drop(({ state }) => state === 'done');
-    wanted = Math.max(wanted, this.#givenUp - 1);
+    wanted = Math.max(wanted, this.#abandonedBelow - 1);
     if (wanted >= this.#applied) learner.applier.post({ kind: 'wanted', log: this.#log, slot: wanted });
     if (this.#isIdle) return;
     // Limit the tick rate. Each tick visits every command, and during an outage one of thousands times out every
@@ -637,7 +637,7 @@ class SessionLog {
     const unreachable = waitedMs >= Math.min(timeoutMs / 2, timing.tickMs) ? proposers.whyUnreachable() : undefined;
     if (unreachable !== undefined) return new SynodError('UNAVAILABLE', unreachable);
     if (waitedMs < timeoutMs) return undefined;
-    const why = this.#trouble === '' ? '' : `; last: ${this.#trouble}`;
+    const why = this.#lastFailure === '' ? '' : `; last: ${this.#lastFailure}`;
     return new SynodError(
       'DEADLINE_EXCEEDED',
       `the command was not chosen within ${Math.round(timeoutMs)} ms${why}`,
@@ -664,7 +664,7 @@ class SessionLog {
     if (this.#silentMs <= limitMs) return;
     this.#silences = Math.min(this.#silences + 1, 2);
     const message = `proposer ${link.proposer} answered nothing within ${Math.round(limitMs)} ms`;
-    this.#onBroken(link, new SynodError('DEADLINE_EXCEEDED', this.#trouble || message));
+    this.#onBroken(link, new SynodError('DEADLINE_EXCEEDED', this.#lastFailure || message));
   }
 }
 

@@ -13,7 +13,11 @@ const REUSE_MS_PER_LOG = 0.1;
  * Wraps a pass over the lagging logs of `machine`, and caches its result while there are many. The result `true` is
  * never cached, so that a wrapped readiness check cannot pass on stale data. Any other result may be stale.
  */
-export function reused<T>(pass: () => T, machine: { readonly behind: number }, clock: Pick<Clock, 'now'>): () => T {
+export function cachedWhileBehind<T>(
+  pass: () => T,
+  machine: { readonly behind: number },
+  clock: Pick<Clock, 'now'>,
+): () => T {
   let last: { readonly answer: T; readonly logs: number; readonly at: number } | undefined;
   return () => {
     const { behind } = machine;

@@ -90,7 +90,7 @@ export class Waiting {
    * Returns, for each log, the greatest slot for which a caller has waited longer than `PATIENCE_MS`. A slot that only
    * a client named is capped by `seen`, the end of the slots known to exist.
    */
-  impatient(seen: (log: string) => number): Map<string, number> {
+  overdue(seen: (log: string) => number): Map<string, number> {
     const out = new Map<string, number>();
     const before = this.#clock.now() - PATIENCE_MS;
     for (const [log, waiters] of this.#waiters)

@@ -127,7 +127,7 @@ export class SessionTables {
   }
 
   #post(log: string, sessions: Sessions): void {
-    sessions.notesSums = !isStoreLog(log);
+    sessions.recordsChecksums = !isStoreLog(log);
     this.#ports.post({ kind: 'sessions', log, next: sessions.next, admission: createAdmission(sessions) });
   }
 

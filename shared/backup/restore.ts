@@ -57,7 +57,7 @@ export async function rebuild<T>(
   const { upTo, machines = MACHINES } = how;
   const { folder, identity } = how.into ?? { folder: await scratchIn(how.scratch), identity: SCRATCH_IDENTITY };
   try {
-    const opened = await openReplica({ folder, identity, machineOf: machinesByLog(machines), upTo });
+    const opened = await openReplica({ directory: folder, identity, machineOf: machinesByLog(machines), upTo });
     return await fillAndClose(opened, async (store) => use(await fill(catalog, store, how)));
   } finally {
     if (how.into === undefined) await rm(folder, { recursive: true, force: true });

@@ -17,7 +17,7 @@ import {
   encodeJson,
   encodeText,
   optionalText,
-  pageOf,
+  readPage,
   parseObject,
   refusal,
   requireFields,
@@ -98,7 +98,7 @@ function nextValue(command: Exclude<CounterCommand, { clear: string }>, value: n
 function* clear(prefix: string, most: number, pause: number, rows: WritableRows): Generator<void, Uint8Array> {
   let last: string | undefined;
   for (let count = 0; ;) {
-    const { page, more } = pageOf(rows, prefix, last, Math.min(pause, most - count));
+    const { page, more } = readPage(rows, prefix, last, Math.min(pause, most - count));
     for (const { key } of page) rows.delete(key);
     count += page.length;
     if (!more) return result(true, count);
@@ -109,7 +109,7 @@ function* clear(prefix: string, most: number, pause: number, rows: WritableRows)
 }
 
 function list(rows: ReadableRows, prefix: string, after: string | undefined, limit: number): CounterList {
-  const { page, more } = pageOf(rows, prefix, after, limit);
+  const { page, more } = readPage(rows, prefix, after, limit);
   return {
     counters: page.map(({ key, value }) => ({ name: decodeText(key), value: valueOf(value) })),
     more,

@@ -232,7 +232,7 @@ export function decodeEntry(bytes: Uint8Array): Entry | UnknownEntry {
   if (ID_KINDS[kind] === 'command') checkNumbers(reader, sequence, acknowledged);
   if (clientBytes !== CLIENT_BYTES)
     throw reader.fault(`has a client id of ${clientBytes} bytes instead of ${String(CLIENT_BYTES)}`);
-  const client = clientOf(bytes, clientAt);
+  const client = decodeClientId(bytes, clientAt);
   if (kind === KIND.command) return { kind: 'command', client, session, sequence, acknowledged, payload };
   if (kind === KIND.request) {
     if (requestTag.length !== TAG_BYTES) throw reader.fault(`has a request tag of ${requestTag.length} bytes`);
@@ -295,7 +295,7 @@ const ID_KINDS = [
  */
 const lastClient = { bytes: new Uint8Array(CLIENT_BYTES), hex: '0'.repeat(2 * CLIENT_BYTES) };
 
-function clientOf(bytes: Uint8Array, at: number): string {
+function decodeClientId(bytes: Uint8Array, at: number): string {
   const last = lastClient.bytes;
   let same = 0;
   while (same < CLIENT_BYTES && last[same] === bytes[at + same]) same++;

@@ -16,7 +16,7 @@ const STRING_OR_MARK = /"[^"\\]*(?:\\.[^"\\]*)*"?|[,[{]/g;
 
 /** Parses a JSON object. Throws INVALID_ARGUMENT for anything else, or if it exceeds `MARKS_MAX`. */
 export function parseObject(bytes: Uint8Array): Record<string, unknown> {
-  if (bytes.length > MARKS_MAX) requireFew(bytes);
+  if (bytes.length > MARKS_MAX) requireFewFields(bytes);
   let value: unknown;
   try {
     value = JSON.parse(decodeSoundText(bytes));
@@ -27,7 +27,7 @@ export function parseObject(bytes: Uint8Array): Record<string, unknown> {
   return value as Record<string, unknown>;
 }
 
-function requireFew(bytes: Uint8Array): void {
+function requireFewFields(bytes: Uint8Array): void {
   const marks = decodeText(bytes).matchAll(STRING_OR_MARK);
   for (let count = 0; marks.next().done !== true; count++)
     if (count === MARKS_MAX) throw refusal(bytes, 'the JSON has too many fields');
@@ -97,7 +97,7 @@ export function decodeJson(bytes: Uint8Array): unknown {
 /**
  * Returns at most `limit` rows whose keys begin with `prefix` and sort after `after`. `more` is true if others follow.
  */
-export function pageOf(
+export function readPage(
   rows: ReadableRows,
   prefix: string,
   after: string | undefined,

@@ -22,7 +22,7 @@ import {
   encodeJson,
   encodeText,
   optionalText,
-  pageOf,
+  readPage,
   parseObject,
   refusal,
   requireFields,
@@ -30,7 +30,7 @@ import {
   textOrNone,
   wholeNumber,
 } from './json.ts';
-import { countWith, lateness, seenIn } from './seen.ts';
+import { nextChangeCount, refuseIfStale, parseSeen } from './seen.ts';
 import type { Late, Seen } from './seen.ts';
 import type { ReadableRows, StateMachine, WritableRows } from './state-machine.ts';
 import { STORE_LOG_PREFIX } from './stores.ts';
@@ -98,14 +98,14 @@ export const retention: StateMachine = {
     const key = encodeText(log);
     const row = rows.get(key);
     const before: Retention = row === undefined ? { below: 0 } : (decodeJson(row) as Retention);
-    const late = lateness(command, before.changed, `the limits of log "${log}" were changed`);
+    const late = refuseIfStale(command, before.changed, `the limits of log "${log}" were changed`);
     if (late !== undefined) return encodeJson({ ...before, ...late } satisfies RetentionResult);
     if ('end' in command) {
       endLog(log, rows);
       return encodeJson(ENDED);
     }
-    const counts = countsIn(rows);
-    const changed = countWith(command, counts.changes);
+    const counts = readCounts(rows);
+    const changed = nextChangeCount(command, counts.changes);
     if (changed !== undefined) rows.set(COUNT_KEY, encodeJson({ ...counts, changes: changed }));
     const after: Retention =
       'trim' in command
@@ -117,11 +117,11 @@ export const retention: StateMachine = {
 
   read(bytes, rows) {
     requireFields(bytes, ['after']);
-    const { page, more } = pageOf(rows, '', optionalText(parseObject(bytes)['after']), LIST_MAX);
+    const { page, more } = readPage(rows, '', optionalText(parseObject(bytes)['after']), LIST_MAX);
     // Tombstones sort after all policies, so the list is complete once a page contains one.
     const kept = page.filter(({ key }) => isLimit(key));
     const logs = kept.map(({ key, value }) => ({ log: decodeText(key), ...(decodeJson(value) as Retention) }));
-    const { ended, changes = 0 } = countsIn(rows);
+    const { ended, changes = 0 } = readCounts(rows);
     return encodeJson({
       logs,
       more: more && kept.length === page.length,
@@ -172,7 +172,7 @@ interface Counts {
   readonly changes?: number;
 }
 
-function countsIn(rows: ReadableRows): Counts {
+function readCounts(rows: ReadableRows): Counts {
   const row = rows.get(COUNT_KEY);
   return row === undefined ? { ended: 0 } : (decodeJson(row) as Counts);
 }
@@ -183,13 +183,16 @@ export function endedBy(command: Uint8Array): string | undefined {
 }
 
 /** Returns the log that an applied command names, and that log's resulting policy. */
-export function changeOf(command: Uint8Array, result: Uint8Array): { readonly log: string; readonly kept: Retention } {
+export function parsePolicyChange(
+  command: Uint8Array,
+  result: Uint8Array,
+): { readonly log: string; readonly kept: Retention } {
   const { end, trim, keep } = parseObject(command);
   return { log: textOrNone(end) ?? textOrNone(trim) ?? textOrNone(keep) ?? '', kept: decodeJson(result) as Retention };
 }
 
 function endLog(log: string, rows: WritableRows): void {
-  const counts = countsIn(rows);
+  const counts = readCounts(rows);
   if (counts.ended >= ENDED_MAX) throw new Error(`a command ends a log although ${ENDED_MAX} were ended`);
   rows.delete(encodeText(log));
   rows.set(endedKey(log), Uint8Array.of(1));
@@ -199,7 +202,7 @@ function endLog(log: string, rows: WritableRows): void {
 function readCommand(bytes: Uint8Array): RetentionCommand {
   const given = parseObject(bytes);
   const { trim, below, keep, slots, bytes: size, end } = given;
-  const seen = seenIn(given);
+  const seen = parseSeen(given);
   // A store's log is accepted here, because learners end it when the store is deleted. Learners refuse such a command
   // from a client.
   if (typeof end === 'string')

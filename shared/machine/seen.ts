@@ -19,7 +19,7 @@ export interface Late {
   readonly late: true;
 }
 
-export function seenIn({ seen }: Readonly<Record<string, unknown>>): Seen {
+export function parseSeen({ seen }: Readonly<Record<string, unknown>>): Seen {
   const count = seen === null ? null : wholeNumber(seen, 0);
   return count === undefined ? {} : { seen: count };
 }
@@ -28,7 +28,7 @@ export function seenIn({ seen }: Readonly<Record<string, unknown>>): Seen {
  * Returns a refusal if the command's item changed after the sender read it, and otherwise undefined. `changed` is the
  * count at the item's last change, and `what` describes that change for the error message.
  */
-export function lateness({ seen }: Seen, changed: number | undefined, what: string): Late | undefined {
+export function refuseIfStale({ seen }: Seen, changed: number | undefined, what: string): Late | undefined {
   if (typeof seen !== 'number' || (changed ?? 0) <= seen) return undefined;
   return { refused: `${what} since this command was sent. Check the present state, and send it again`, late: true };
 }
@@ -37,6 +37,6 @@ export function lateness({ seen }: Seen, changed: number | undefined, what: stri
  * Returns the change count after this command. It stays undefined until the first command with a "seen" field, so that
  * replaying older commands produces the same rows as before (JSON omits undefined fields).
  */
-export function countWith({ seen }: Seen, count: number | undefined): number | undefined {
+export function nextChangeCount({ seen }: Seen, count: number | undefined): number | undefined {
   return seen === undefined && count === undefined ? undefined : (count ?? 0) + 1;
 }

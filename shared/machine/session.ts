@@ -97,7 +97,7 @@ export class Session {
   }
 
   /** Recomputes the session's hash (`mark0` and `mark1`) from everything that it has recorded. */
-  remark(): void {
+  updateHash(): void {
     let a = 0x811c9dc5;
     let b = 0x9e3779b9;
     for (let i = 0; i < this.client.length; i++) {

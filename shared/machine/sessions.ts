@@ -95,7 +95,7 @@ export class Sessions {
    * Whether to record a checksum of each command. Stores need none: only learners propose to them, and a learner never
    * reuses a sequence number.
    */
-  notesSums = true;
+  recordsChecksums = true;
   /** Called with the client id and the session number when a session expires. */
   onExpired: (client: string, number: number) => void = () => undefined;
   /** The log's request ids. Only `apply` and the code that loads a table may change them. */
@@ -218,7 +218,7 @@ export class Sessions {
   fingerprint(): Uint8Array {
     for (let s = this.#newest; s !== undefined && s.used >= this.#marked; s = s.older) {
       this.#addMarks(-s.mark0, -s.mark1);
-      s.remark();
+      s.updateHash();
       this.#addMarks(s.mark0, s.mark1);
     }
     this.#marked = this.#next;
@@ -408,7 +408,7 @@ export class Sessions {
     this.#use(session, slot);
     this.#bytes -= session.bytes;
     session.raise(floorAfter(session, sequence, acknowledged));
-    session.record(sequence, slot, this.notesSums ? sumOf(command.payload) : NO_SUM);
+    session.record(sequence, slot, this.recordsChecksums ? sumOf(command.payload) : NO_SUM);
     this.#bytes += session.bytes;
     return APPLIED;
   }

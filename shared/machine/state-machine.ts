@@ -68,7 +68,7 @@ export interface StateMachine {
 }
 
 /** Copies bytes that a state machine returned, because the machine may reuse its array. Throws like `requireBytes`. */
-export function bytesOfMachine(given: unknown, what: string): Uint8Array {
+export function copyMachineBytes(given: unknown, what: string): Uint8Array {
   requireBytes(given, what);
   return briefCopy(given);
 }

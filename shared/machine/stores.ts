@@ -21,7 +21,7 @@ import { SynodError } from '../base/errors.ts';
 import { parseFacts, readFacts, updateFacts } from './cluster-facts.ts';
 import type { ClusterFacts } from './cluster-facts.ts';
 import { decodeJson, encodeJson, encodeText, parseObject, refusal, requireFields, wholeNumber } from './json.ts';
-import { countWith, lateness, seenIn } from './seen.ts';
+import { nextChangeCount, refuseIfStale, parseSeen } from './seen.ts';
 import type { Late, Seen } from './seen.ts';
 import type { ReadableRows, StateMachine, WritableRows } from './state-machine.ts';
 
@@ -164,22 +164,24 @@ export const stores: StateMachine = {
     const facts = parseFacts(bytes);
     if (facts !== undefined) return encodeJson(updateFacts(rows, facts));
     const command = readCommand(bytes);
-    const before = pastIn(rows);
-    const changes = countWith(command, before.changes);
+    const before = readPast(rows);
+    const changes = nextChangeCount(command, before.changes);
     const past = { ...before, changes };
     if ('create' in command) return encodeJson(create(command, rows, past));
     const name = 'set' in command ? command.set : command.delete;
-    const store = entryIn(rows, name);
+    const store = readEntry(rows, name);
     if (name === DEFAULT_STORE.name)
       return refuse('the default store cannot be deleted, and its limits are the settings of the learners');
     if (store === undefined) return refuse(`there is no store "${name}"`);
-    const late = lateness(command, store.changed, `store "${name}" was created or changed`);
+    const late = refuseIfStale(command, store.changed, `store "${name}" was created or changed`);
     if (late !== undefined) return encodeJson(late);
     if ('set' in command) {
       const { number, port, from, owner } = store;
       const ca = command.ca ?? store.ca;
       if (changes !== undefined) rows.set(PAST_KEY, encodeJson(past));
-      return encodeJson(write(rows, { name, number, port, from, ...limitsOf(command), owner, ca, changed: changes }));
+      return encodeJson(
+        write(rows, { name, number, port, from, ...parseLimits(command), owner, ca, changed: changes }),
+      );
     }
     rows.delete(encodeText(name));
     const { revision = 0, version } = command;
@@ -191,20 +193,20 @@ export const stores: StateMachine = {
 
   read(bytes, rows) {
     requireFields(bytes);
-    const { last, changes = 0 } = pastIn(rows);
-    return encodeJson({ stores: [...entriesIn(rows)], last, changes, ...readFacts(rows) } satisfies StoresList);
+    const { last, changes = 0 } = readPast(rows);
+    return encodeJson({ stores: [...readEntries(rows)], last, changes, ...readFacts(rows) } satisfies StoresList);
   },
 };
 
 function create(command: Extract<StoresCommand, { create: string }>, rows: WritableRows, past: Past): StoresResult {
   const { create: name, used = 0 } = command;
-  if (name === DEFAULT_STORE.name || entryIn(rows, name) !== undefined)
+  if (name === DEFAULT_STORE.name || readEntry(rows, name) !== undefined)
     return { refused: `there is a store "${name}" already` };
   // Refuse if any store was deleted since the sender read the list. It may have had this name, and a delayed "create"
   // must not bring it back.
-  const late = lateness(command, past.deleted, 'a store was deleted');
+  const late = refuseIfStale(command, past.deleted, 'a store was deleted');
   if (late !== undefined) return late;
-  const names = new Map([...entriesIn(rows)].map((each) => [each.port, each.name]));
+  const names = new Map([...readEntries(rows)].map((each) => [each.port, each.name]));
   if (names.size >= STORES_MAX)
     return { refused: `there are ${String(STORES_MAX)} stores (the limit): delete one first` };
   const number = Math.max(past.last, used) + 1;
@@ -218,7 +220,7 @@ function create(command: Extract<StoresCommand, { create: string }>, rows: Writa
   const seenAtPort = port === unused ? 0 : (past.named ?? 0);
   const from = Math.min(Math.max(past.revision, seenByName, seenAtPort) + 1, LIMITS.firstRevisionMax);
   const { owner, ca } = command;
-  return write(rows, { name, number, port, from, ...limitsOf(command), owner, ca, changed: past.changes });
+  return write(rows, { name, number, port, from, ...parseLimits(command), owner, ca, changed: past.changes });
 }
 
 /**
@@ -254,21 +256,21 @@ function refuse(refused: string): Uint8Array {
   return encodeJson({ refused } satisfies StoresResult);
 }
 
-function entryIn(rows: ReadableRows, name: string): StoreEntry | undefined {
+function readEntry(rows: ReadableRows, name: string): StoreEntry | undefined {
   const row = rows.get(encodeText(name));
   return row === undefined ? undefined : (decodeJson(row) as StoreEntry);
 }
 
-function* entriesIn(rows: ReadableRows): Iterable<StoreEntry> {
+function* readEntries(rows: ReadableRows): Iterable<StoreEntry> {
   for (const { value } of rows.range(encodeText('a'), PAST_KEY)) yield decodeJson(value) as StoreEntry;
 }
 
 /** The greatest number that a store ever had. */
 export function lastStoreIn(rows: ReadableRows): number {
-  return pastIn(rows).last;
+  return readPast(rows).last;
 }
 
-function pastIn(rows: ReadableRows): Past {
+function readPast(rows: ReadableRows): Past {
   const row = rows.get(PAST_KEY);
   return row === undefined ? { last: DEFAULT_STORE.number, revision: 0 } : (decodeJson(row) as Past);
 }
@@ -276,21 +278,21 @@ function pastIn(rows: ReadableRows): Past {
 function readCommand(bytes: Uint8Array): StoresCommand {
   const given = parseObject(bytes);
   const version = wholeNumber(given['version'], STORES_VERSION);
-  const common = { ...seenIn(given), ...(version === undefined ? {} : { version }) };
+  const common = { ...parseSeen(given), ...(version === undefined ? {} : { version }) };
   const { create: created, set, delete: deleted, revision } = given;
   if (typeof created === 'string') {
     const used = wholeNumber(given['used'], 0);
     const port = wholeNumber(given['port'], PORT_STEP);
     const numbers = { ...(used === undefined ? {} : { used }), ...(port === undefined ? {} : { port }) };
-    return { create: checkName(created), ...numbers, ...limitsOf(given), ...privacyOf(given), ...common };
+    return { create: checkName(created), ...numbers, ...parseLimits(given), ...parsePrivacy(given), ...common };
   }
-  if (typeof set === 'string') return { set: checkName(set), ...limitsOf(given), ...privacyOf(given), ...common };
+  if (typeof set === 'string') return { set: checkName(set), ...parseLimits(given), ...parsePrivacy(given), ...common };
   if (typeof deleted !== 'string') throw refusal(bytes, 'a command has a field "create", "set" or "delete"');
   const reached = wholeNumber(revision, 0);
   return { delete: checkName(deleted), ...(reached === undefined ? {} : { revision: reached }), ...common };
 }
 
-function limitsOf(given: Readonly<Record<string, unknown>> | StoreLimits): StoreLimits {
+function parseLimits(given: Readonly<Record<string, unknown>> | StoreLimits): StoreLimits {
   const limits: Record<string, number> = {};
   for (const field of LIMIT_FIELDS) {
     const limit = wholeNumber((given as Readonly<Record<string, unknown>>)[field], 1);
@@ -299,7 +301,7 @@ function limitsOf(given: Readonly<Record<string, unknown>> | StoreLimits): Store
   return limits;
 }
 
-function privacyOf({ owner, ca }: Readonly<Record<string, unknown>>): StorePrivacy {
+function parsePrivacy({ owner, ca }: Readonly<Record<string, unknown>>): StorePrivacy {
   if (owner !== undefined && (typeof owner !== 'string' || !OWNER.test(owner)))
     throw new SynodError(
       'INVALID_ARGUMENT',

@@ -63,10 +63,10 @@ export function damagedRow(log: string, key: Uint8Array): Damage {
 /** Damage to the database file itself, which may affect any log. The replica has failed, and the process must end. */
 export class ReplicaDamage extends SynodError {
   /** `what` describes the damage, for example "data.mdb was cut off". */
-  constructor(folder: string, what: string, cause?: unknown) {
+  constructor(directory: string, what: string, cause?: unknown) {
     super(
       'DATA_LOSS',
-      `the learner's replica in ${folder} is damaged: ${what}. Put a whole copy back; or move the folder away, and the learner takes ` +
+      `the learner's replica in ${directory} is damaged: ${what}. Put a whole copy back; or move the folder away, and the learner takes ` +
         'everything anew from another one, if there is one with data. Keep the folder until then',
       'none',
       cause,

@@ -4,7 +4,7 @@
  */
 import { after, copyOf } from '../base/bytes.ts';
 import { messageOf } from '../base/errors.ts';
-import { bytesOfMachine, KEY_BYTES_MAX, requireBytes, ROW_VALUE_BYTES_MAX } from '../machine/state-machine.ts';
+import { copyMachineBytes, KEY_BYTES_MAX, requireBytes, ROW_VALUE_BYTES_MAX } from '../machine/state-machine.ts';
 import type { Row, WritableRows } from '../machine/state-machine.ts';
 import { Changes } from './changes.ts';
 import { Damage, damagedRow, ReplicaDamage, TooLarge } from './damage.ts';
@@ -89,7 +89,7 @@ export class Draft implements WritableRows {
 
   set(key: Uint8Array, given: Uint8Array): void {
     requireBytes(key, 'the key of a row');
-    const value = bytesOfMachine(given, 'the value of a row');
+    const value = copyMachineBytes(given, 'the value of a row');
     if (key.length > KEY_BYTES_MAX || value.length === 0)
       throw new Error(
         `a row has a key of ${key.length} bytes and a value of ${value.length}; up to ${KEY_BYTES_MAX} and at least 1 are allowed`,

@@ -69,7 +69,7 @@ export class KnownAcceptors {
     return this.#roster;
   }
 
-  keepRoster(disks: Disks): void {
+  setRoster(disks: Disks): void {
     this.#rows.put(keys.roster(), encodeJson([...disks]));
     this.#roster = disks;
   }
@@ -84,7 +84,7 @@ export class KnownAcceptors {
     return this.#members;
   }
 
-  keepMembers(members: ClusterMembers): void {
+  setMembers(members: ClusterMembers): void {
     this.#rows.put(keys.members(), encodeJson(members));
     this.#members = members;
   }
@@ -93,7 +93,7 @@ export class KnownAcceptors {
    * Stores a newer configuration, and deletes the acceptors' records, because starts are counted anew in each
    * configuration.
    */
-  keepLater(configuration: Configuration): void {
+  setConfiguration(configuration: Configuration): void {
     for (const acceptor of this.#acceptors.keys()) this.#rows.put(keys.acceptor(acceptor), undefined);
     this.#acceptors.clear();
     this.#rows.put(keys.configuration(), encodeJson(configuration));

@@ -47,7 +47,7 @@ export class LoadedLog {
   private constructor(sessions: Sessions, chain: DigestChain, log: Progress) {
     this.sessions = sessions;
     this.chain = chain;
-    sessions.notesSums = !isStoreLog(log.name);
+    sessions.recordsChecksums = !isStoreLog(log.name);
     sessions.onExpired = (client, number) => {
       if (number < log.saved) this.#expired.add(client);
     };

@@ -14,7 +14,7 @@ import type { CatchUpResponse } from '../wire/gen/synod/v1/learner_service.ts';
 export type CopyPart = NonNullable<CatchUpResponse['part']>;
 
 /** A learner's request for a copy of a log. */
-export interface CopyQuestion {
+export interface CopyQuery {
   readonly log: string;
   /** The first slot that the requesting learner lacks. */
   readonly from: number;

@@ -584,10 +584,10 @@ export class Replica {
    * none from `upTo` on. The entries since the last checkpoint always stay. Returns false if more could be dropped
    * after `load`.
    */
-  keep(name: string, { below, slots = Infinity, bytes = Infinity }: Retention, upTo = Infinity): boolean {
+  retain(name: string, { below, slots = Infinity, bytes = Infinity }: Retention, upTo = Infinity): boolean {
     const log = this.#find(name);
     if (log === undefined || log.stopped !== undefined) return true;
-    return log.keep(Math.max(below, log.progress.next - slots), bytes, upTo, REMOVED_AT_ONCE);
+    return log.retain(Math.max(below, log.progress.next - slots), bytes, upTo, REMOVED_AT_ONCE);
   }
 
   /** Deletes at most `count` obsolete rows. Returns false if there were none; otherwise call it again after a save. */

@@ -313,7 +313,7 @@ export class StoredLog {
    * Drops the entries below `below`, then the oldest until at most `bytesMax` bytes are left, but none from `upTo` on.
    * Entries that a load must replay are kept. Returns false if more could be dropped once the log is loaded.
    */
-  keep(below: number, bytesMax: number, upTo: number, rowsMax: number): boolean {
+  retain(below: number, bytesMax: number, upTo: number, rowsMax: number): boolean {
     const { rows, saver, untidy } = this.#context;
     const log = this.progress;
     const wanted = Math.min(log.bytes > bytesMax ? Infinity : below, upTo, log.checkpoint);
@@ -407,7 +407,7 @@ export class StoredLog {
       return false;
     if (below > log.saved) this.loadAtOnce();
     if (this.status.held === 0 && this.stopped !== undefined) return false;
-    if (!this.keep(below, Infinity, Infinity, 0)) return false;
+    if (!this.retain(below, Infinity, Infinity, 0)) return false;
     this.#context.emit({ kind: 'dropped', log: log.name, below });
     return true;
   }
@@ -424,7 +424,7 @@ export class StoredLog {
     // Shorten the message, because a module's error may quote the whole command.
     const what = shortened(`slot ${slot} of log "${this.progress.name}" cannot be applied: ${messageOf(error)}`, 800);
     if (error instanceof TooLarge) return void this.stop(what);
-    const stack = this.machine && framesOf(error);
+    const stack = this.machine && stackFrames(error);
     const bug = "is a bug in Synod or in a member that sent the value: keep the learner's log file for the bug report";
     const cure = 'If the state machine is yours, restart the learners with a repaired module. Otherwise this';
     this.stop(`${what}. ${this.machine === undefined ? 'This' : cure} ${bug}`, false, this.progress.next, stack);
@@ -449,7 +449,7 @@ function readEntry(log: string, slot: number, bytes: Uint8Array): Entry {
 /**
  * Returns an error's stack frames without its message, which may quote the whole command. A module may throw any value.
  */
-function framesOf(error: unknown): string | undefined {
+function stackFrames(error: unknown): string | undefined {
   try {
     const frames = (error as Error).stack?.match(/^ +at .*$/gm)?.join('\n');
     return frames && shortened(frames, 4_096);

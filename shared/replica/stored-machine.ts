@@ -2,7 +2,7 @@
 import { copyOf } from '../base/bytes.ts';
 import type { Steps } from '../kv/steps.ts';
 import { RowSum } from '../machine/row-sum.ts';
-import { bytesOfMachine } from '../machine/state-machine.ts';
+import { copyMachineBytes } from '../machine/state-machine.ts';
 import type { ReadableRows, StateMachine } from '../machine/state-machine.ts';
 import { Damage, damagedRow, ROWS_DIFFER } from './damage.ts';
 import { Draft } from './draft.ts';
@@ -46,7 +46,7 @@ export class StoredMachine {
         for (; step.done !== true; step = draft.lend(next)) yield;
         applied = step.value;
       }
-      const result = bytesOfMachine(applied, 'the result of the command');
+      const result = copyMachineBytes(applied, 'the result of the command');
       const changes = draft.changes.all();
       const difference = new RowSum(this.#log.sum.version);
       for (const [at, { key, value }] of changes.entries()) {
@@ -66,7 +66,9 @@ export class StoredMachine {
 
   ask(question: Uint8Array): Uint8Array {
     const read = (rows: ReadableRows): unknown => this.#machine.read?.(copyOf(question), rows);
-    return viewMachine(this.#rows, this.#log, (rows) => bytesOfMachine(read(rows), 'the answer of the state machine'));
+    return viewMachine(this.#rows, this.#log, (rows) =>
+      copyMachineBytes(read(rows), 'the answer of the state machine'),
+    );
   }
 }
 

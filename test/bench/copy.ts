@@ -55,7 +55,7 @@ export async function measureCopy(folder: string, commands: number, say: (line: 
 
 function open(folder: string, learner: string): Promise<Replica> {
   const identity = { cluster: 'bench', learner, disk: learner.repeat(32) };
-  return openReplica({ folder, identity, machineOf: () => counters() });
+  return openReplica({ directory: folder, identity, machineOf: () => counters() });
 }
 
 async function timed(work: () => Promise<void>): Promise<number> {
@@ -69,7 +69,7 @@ async function applyAll(store: Replica, commands: number): Promise<void> {
     const entries = Array.from({ length: Math.min(BATCH, commands + 1 - first) }, (_, i) => entryAt(first + i));
     for (const _pause of store.apply({ log: LOG, first, ballot: BALLOT, batch: Batch.of(entries.map(encodeEntry)) }));
     if ((first / BATCH) % SAVED !== 0) continue;
-    store.keep(LOG, { below: first - COPY_LIMITS.nearSlots });
+    store.retain(LOG, { below: first - COPY_LIMITS.nearSlots });
     store.sweep(BATCH);
     await store.save();
   }

@@ -55,7 +55,7 @@ beforeEach(async () => {
   root = mkdtempSync(join(tmpdir(), 'synod-restore-'));
   [source, into] = [join(root, 'learner-2'), join(root, 'new')];
   const store = await openReplica({
-    folder: source,
+    directory: source,
     identity: { cluster: OLD, learner: '2', disk: 'ab'.repeat(16) },
   });
   const entries = [open(), ...Array.from({ length: SLOTS - 1 }, (_, i) => command(0, i + 1, `value ${i + 1}`, i))];
@@ -277,7 +277,7 @@ describe('a restore', () => {
 
   test('shows how far state machines are, and the logs that it does not list, since learners are compared by it', async () => {
     const identity = { cluster: OLD, learner: '2', disk: 'ab'.repeat(16) };
-    const store = await openReplica({ folder: source, identity, machineOf: () => counters() });
+    const store = await openReplica({ directory: source, identity, machineOf: () => counters() });
     const batch = Batch.of([open(), command(0, 1, '{"add":"a"}', 0)]);
     const logs = [machineLog('counters'), ...Array.from({ length: 42 }, (_, i) => `z${i}`)];
     await applyAll(
@@ -331,7 +331,7 @@ describe('a restore', () => {
     const options = {
       identity: { cluster: OLD, learner: '2', disk: 'ab'.repeat(16) },
     };
-    const old = await openReplica({ ...options, folder: source });
+    const old = await openReplica({ ...options, directory: source });
     const payload = commandOf({ requests: [requestOf('put', { key: Buffer.from('k'), value: Buffer.from('v') })] });
     const entry = encodeEntry({ kind: 'command', client: CLIENT, session: 0, sequence: 1, acknowledged: 0, payload });
     await applyAll(old, [{ log, first: 0, ballot: BALLOT, batch: Batch.of([open(), entry]) }]);
@@ -339,7 +339,7 @@ describe('a restore', () => {
     const clock = jest.spyOn(Date, 'now').mockReturnValue(Date.parse(time));
     expect(await restore(whole()).finally(() => clock.mockRestore())).toMatchObject({ code: 0 });
     const identity = { ...options.identity, cluster: 'new-cluster' };
-    const store = await openReplica({ ...options, identity, folder: join(into, 'learner-2') });
+    const store = await openReplica({ ...options, identity, directory: join(into, 'learner-2') });
     atOnce(store.loadStore(log));
     expect(store.store(log)?.head).toMatchObject({ revision, compacted: revision });
     expect(store.store(log)?.live.newest('k')).toMatchObject({ revision: 2 });
@@ -377,7 +377,7 @@ describe('a restore', () => {
   test('does not keep a limit above the end of a log: what comes there is new', async () => {
     const machineOf = (log: string) => (log === machineLog('retention') ? retention : undefined);
     const identity = { cluster: OLD, learner: '2', disk: 'ab'.repeat(16) };
-    const store = await openReplica({ folder: source, identity, machineOf });
+    const store = await openReplica({ directory: source, identity, machineOf });
     const trim = command(0, 1, JSON.stringify({ trim: 'orders', below: SLOTS + 500 }), 0);
     const end = command(0, 2, JSON.stringify({ end: 'old' }), 1);
     const batch = Batch.of([open(), trim, end]);
@@ -385,7 +385,7 @@ describe('a restore', () => {
     await store.close();
     expect(await restore(whole())).toMatchObject({ code: 0 });
     const restored = await openReplica({
-      folder: join(into, 'learner-2'),
+      directory: join(into, 'learner-2'),
       identity: { ...identity, cluster: 'new-cluster' },
       machineOf,
     });
@@ -402,7 +402,7 @@ describe('a restore', () => {
 
   test('is not made with a limit whose name changed on disk: another log would lose its values', async () => {
     const identity = { cluster: OLD, learner: '2', disk: 'ab'.repeat(16) };
-    const store = await openReplica({ folder: source, identity, machineOf: () => retention });
+    const store = await openReplica({ directory: source, identity, machineOf: () => retention });
     const batch = Batch.of([open(), command(0, 1, JSON.stringify({ trim: 'Orders', below: 300 }), 0)]);
     await applyAll(store, [{ log: machineLog('retention'), first: 0, ballot: BALLOT, batch }]);
     await store.close();
@@ -423,7 +423,7 @@ describe('a restore', () => {
   test('is not made with stores but without their list, unless they are given up', async () => {
     const [list, created] = ['synod.machine.stores', 'synod.machine.store.2'];
     const identity = { cluster: OLD, learner: '2', disk: 'ab'.repeat(16) };
-    const store = await openReplica({ folder: source, identity, machineOf: () => retention });
+    const store = await openReplica({ directory: source, identity, machineOf: () => retention });
     for (const log of [list, created, 'synod.machine.store.1'])
       await applyAll(store, [{ log, first: 0, ballot: BALLOT, batch: Batch.of([open()]) }]);
     await store.close();
@@ -444,7 +444,7 @@ describe('a restore', () => {
     ['##5', false],
   ])('with --without %s has the log that is named #5: %s', async (flag, isRestored) => {
     const store = await openReplica({
-      folder: source,
+      directory: source,
       identity: { cluster: OLD, learner: '2', disk: 'ab'.repeat(16) },
     });
     await applyAll(store, [{ log: '#5', first: 0, ballot: BALLOT, batch: Batch.of([open()]) }]);
@@ -458,7 +458,7 @@ describe('a restore', () => {
 
   test('without the log of limits says that these are gone', async () => {
     const store = await openReplica({
-      folder: source,
+      directory: source,
       identity: { cluster: OLD, learner: '2', disk: 'ab'.repeat(16) },
       machineOf: () => retention,
     });
@@ -470,7 +470,7 @@ describe('a restore', () => {
 
   test('is not made if a log that is to be left out does not exist', async () => {
     const identity = { cluster: OLD, learner: '2', disk: 'ab'.repeat(16) };
-    await (await openReplica({ folder: source, identity })).close();
+    await (await openReplica({ directory: source, identity })).close();
     const { code, err } = await restore([...whole(), '--without', 'typo']);
     expect([code, err]).toEqual([2, expect.stringContaining('--without "typo": this learner has no such log')]);
     // A name in the quoted form of the tables stands for that name.
@@ -481,7 +481,7 @@ describe('a restore', () => {
   test('is not made with a store that was created after the end of the list, and a dry run says so', async () => {
     const [list, listed, unlisted] = ['synod.machine.stores', 'synod.machine.store.2', 'synod.machine.store.3'];
     const identity = { cluster: OLD, learner: '2', disk: 'ab'.repeat(16) };
-    const store = await openReplica({ folder: source, identity, machineOf: () => stores });
+    const store = await openReplica({ directory: source, identity, machineOf: () => stores });
     const batch = Batch.of([open(), command(0, 1, JSON.stringify({ create: 'a' }), 0)]);
     await applyAll(store, [{ log: list, first: 0, ballot: BALLOT, batch }]);
     for (const log of [listed, unlisted])
@@ -503,7 +503,7 @@ describe('a restore', () => {
   test('has all stores of a damaged list in a new one, if that is asked for', async () => {
     const list = machineLog('stores');
     const identity = { cluster: OLD, learner: '2', disk: 'ab'.repeat(16) };
-    const store = await openReplica({ folder: source, identity, machineOf: () => stores });
+    const store = await openReplica({ directory: source, identity, machineOf: () => stores });
     const batch = Batch.of([open(), command(0, 1, JSON.stringify({ create: 'marked' }), 0)]);
     await applyAll(store, [{ log: list, first: 0, ballot: BALLOT, batch }]);
     for (const log of [1, 2, 10].map(storeLog))
@@ -546,7 +546,7 @@ describe('a restore', () => {
   test('keeps a private store private in a new list, and names the stores of which that cannot be known', async () => {
     const list = machineLog('stores');
     const identity = { cluster: OLD, learner: '2', disk: 'ab'.repeat(16) };
-    const store = await openReplica({ folder: source, identity, machineOf: () => stores });
+    const store = await openReplica({ directory: source, identity, machineOf: () => stores });
     const settings = { owner: 'ann', ca: 'authority', rate: 7 };
     const created = [{ create: 'marked' }, { create: 'deleted', ...settings }];
     const batch = Batch.of([open(), ...created.map((each, at) => command(0, at + 1, JSON.stringify(each), at))]);
@@ -574,7 +574,7 @@ describe('a restore', () => {
     const batch = Batch.of([open(), end]);
     await applyAll(other, [{ log: machineLog('retention'), first: 0, ballot: BALLOT, batch }]);
     const identity = { cluster: OLD, learner: '2', disk: 'ab'.repeat(16) };
-    const store = await openReplica({ folder: source, identity, machineOf });
+    const store = await openReplica({ directory: source, identity, machineOf });
     const given = other.copyOut(machineLog('retention'));
     const taken = store.copyIn(given.header);
     taken.add([...given.rows()]);
@@ -608,7 +608,7 @@ describe('a restore', () => {
   test('takes the rows of a state machine whose old entries are damaged', async () => {
     const [log, identity] = [machineLog('counters'), { cluster: OLD, learner: '2', disk: 'ab'.repeat(16) }];
     const machineOf = (name: string) => (name === log ? counters() : undefined);
-    const store = await openReplica({ folder: source, identity, machineOf, saveSlots: 1 });
+    const store = await openReplica({ directory: source, identity, machineOf, saveSlots: 1 });
     const adds = Array.from({ length: 300 }, (_, i) => command(0, i + 1, `{"add":"${i === 17 ? 'early' : 'a'}"}`, i));
     const batches = [open(), ...adds].map((entry, first) => ({ log, first, ballot: BALLOT, batch: Batch.of([entry]) }));
     await applyAll(store, batches);
@@ -618,7 +618,11 @@ describe('a restore', () => {
     expect(await restore([source, '--dry-run'])).toMatchObject({ code: 0 });
     expect(await restore(whole())).toMatchObject({ code: 0, err: '' });
     const folder = join(into, 'learner-2');
-    const restored = await openReplica({ folder, identity: { ...identity, cluster: 'new-cluster' }, machineOf });
+    const restored = await openReplica({
+      directory: folder,
+      identity: { ...identity, cluster: 'new-cluster' },
+      machineOf,
+    });
     expect(restored.progress(log)).toMatchObject({ first: 19, next: 301 });
     expect(Buffer.from(restored.ask(log, Buffer.from('{"get":"early"}'))).toString()).toContain('"value":1');
     await restored.close();
@@ -633,7 +637,7 @@ describe('a restore', () => {
     await (value === undefined ? db.remove(keys.identity()) : db.put(keys.identity(), value));
     await db.close();
     const identity = { cluster: OLD, learner: '2', disk: 'ab'.repeat(16) };
-    await expect(openReplica({ folder: source, identity })).rejects.toThrow(/identity .* is damaged/);
+    await expect(openReplica({ directory: source, identity })).rejects.toThrow(/identity .* is damaged/);
     expect(await restore([source, '--dry-run'])).toMatchObject({
       code: 0,
       out: expect.stringContaining('its identity is damaged') as unknown,

@@ -63,7 +63,7 @@ afterEach(() => {
 
 async function makeFolder({ log }: TestStore): Promise<void> {
   const identity = { cluster: 'c', learner: '1', disk: 'ab'.repeat(16) };
-  const store = await openReplica({ folder, identity });
+  const store = await openReplica({ directory: folder, identity });
   appendCommands(store, storeLog(1), 0, log);
   await store.close();
 }

@@ -119,7 +119,7 @@ class Learner {
         await store.save();
         return;
       case 'drop':
-        store.keep(LOG, { below: this.#progress.next });
+        store.retain(LOG, { below: this.#progress.next });
         return;
       case 'sweep':
         store.sweep(1);
@@ -267,7 +267,7 @@ async function others(): Promise<{ sources: Source[]; digests: (Uint8Array | und
     const copy = store.copyOut(LOG);
     sources.push({ header: copy.header, rows: [...copy.rows()] });
     copy.close();
-    if (slot === 3) store.keep(LOG, { below: slot });
+    if (slot === 3) store.retain(LOG, { below: slot });
   }
   return { sources, digests };
 }

@@ -594,7 +594,7 @@ export class SimLearner extends SimNode {
     const [position, number] = [this.#acceptors.indexOf(acceptor), this.#number];
     if (node === undefined || position < 0) return;
     this.world.stir();
-    if (this.#streams.get(position)?.isAnswered === false) node.acceptors.lost(position, 'no answer');
+    if (this.#streams.get(position)?.isAnswered === false) node.acceptors.onStreamEnd(position, 'no answer');
     const stream = { isAnswered: false };
     this.#streams.set(position, stream);
     const hello = { ...node.acceptors.hello(position), group: node.placement.group };
@@ -619,7 +619,7 @@ export class SimLearner extends SimNode {
     if (number !== this.#number) return this.world.count('a message of another configuration');
     if (this.#starts.get(acceptor) !== start) return;
     this.world.stir();
-    this.#node?.acceptors.heard(acceptor, frame);
+    this.#node?.acceptors.onFrame(acceptor, frame);
   }
 
   /** Switches to the newest configuration, as reported by an acceptor. */
@@ -699,7 +699,7 @@ export class SimLearner extends SimNode {
         if (answer !== undefined)
           other.send(this, () => {
             this.world.stir();
-            this.#node?.comparison.hear(id, answer);
+            this.#node?.comparison.receive(id, answer);
           });
       });
   }

@@ -1,6 +1,6 @@
 /** A store that is served as a learner serves it, on a log in memory that nobody else writes: what it answers, without a cluster. */
 import { gateway } from '../../services/learner/etcd/grpc/gateway.ts';
-import { pagesOf } from '../../services/learner/etcd/grpc/pages.ts';
+import { monitoringPages } from '../../services/learner/etcd/grpc/pages.ts';
 import { storeServing } from '../../services/learner/etcd/grpc/services.ts';
 import { hashToId } from '../../shared/host/store-ids.ts';
 import type { ServedStore, StoreSettings } from '../../services/learner/etcd/served-store.ts';
@@ -38,14 +38,14 @@ export class LocalStore {
   static async start(
     settings: Partial<StoreSettings> = {},
     log = new StoreLog(realClock),
-    deafness: () => string | undefined = () => undefined,
+    whyNoQuorum: () => string | undefined = () => undefined,
     door: Pick<ServeOptions, 'admit' | 'connectionAgeMsMax'> = {},
   ): Promise<LocalStore> {
     const learner = await log.join(log.learners.length + 1);
     const { node } = learner;
     node.start();
     const identity = { member: hashToId('member'), cluster: hashToId(`cluster ${++LocalStore.#started}`) };
-    const served = servedStore(node, settings, identity, { deafness });
+    const served = servedStore(node, settings, identity, { whyNoQuorum });
     const status = {
       defragment: () => Promise.resolve(),
       applied: () => learner.end,
@@ -54,7 +54,7 @@ export class LocalStore {
     };
     const server = await serve({
       ...storeServing(served, status),
-      http: (routes) => gateway(routes, pagesOf(served, noMetrics), () => undefined, scheduler),
+      http: (routes) => gateway(routes, monitoringPages(served, noMetrics), () => undefined, scheduler),
       address: '127.0.0.1:0',
       facing: 'clients',
       ...door,

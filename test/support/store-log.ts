@@ -42,7 +42,7 @@ export function servedStore(
     {
       secrets: new Secrets(nodeCryptography),
       watchMemory: new Budget('watches', 2 ** 28, silentLog, node.ports.clock),
-      deafness: () => undefined,
+      whyNoQuorum: () => undefined,
       isBehindOthers: () => false,
       ...ports,
     },

@@ -29,7 +29,7 @@ export function dropLimitCommands(store: Replica, ends: ReadonlyMap<string, numb
   const below = nextDigest(first);
   const batch = Batch.of(Array.from({ length: below - first }, () => encodeEntry({ kind: 'no-op' })));
   for (const _pause of store.apply({ log, first, ballot: restoreBallot(), batch }));
-  store.keep(log, { below });
+  store.retain(log, { below });
   if (store.progress(log)?.first !== below)
     throw new SynodError('INTERNAL', `log "${log}" does not begin at slot ${below}, as it should`, 'none');
 }

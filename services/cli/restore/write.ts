@@ -84,7 +84,7 @@ export async function finishReopened(
   filled: Filled,
 ): Promise<void> {
   const machineOf = machinesByLog(MACHINES);
-  await fillAndClose(await openReplica({ folder: directory, identity, machineOf }), (store) => finish(store, filled));
+  await fillAndClose(await openReplica({ directory, identity, machineOf }), (store) => finish(store, filled));
 }
 
 /**
@@ -153,7 +153,7 @@ async function writeAll(plan: Plan, fill: Fill, learner: number): Promise<void> 
     const placements = filled.placed.map(({ log, group }) => ({ log, groups: [group] }));
     // R5: record the acceptors' disk ids at the learner from the start. Otherwise, if all acceptors were wiped, the
     // learner would accept their empty disks, which could choose different values for its slots.
-    store.known.keepRoster(disks);
+    store.known.setRoster(disks);
     for (const [id, directory] of directories.acceptors) {
       const owner = { cluster: plan.cluster, configuration: plan.configuration, role: 'acceptor', id };
       const disk = await openDirectoryDisk(directory);
@@ -199,7 +199,7 @@ export function isLocal(plan: Plan, learner: number): boolean {
  */
 export function fillFromSource(source: Source): Fill {
   return async (directory, identity, finish) => {
-    await fillAndClose(await openReplica({ folder: directory, identity }), async (store) => {
+    await fillAndClose(await openReplica({ directory, identity }), async (store) => {
       for (const [log, end] of source.ends)
         try {
           await copyLog({ store: source.holderOf(log), ends: source.ends }, store, log, end);

@@ -105,7 +105,7 @@ export class Applier {
    * Passes a message from the acceptor at position `from` to the Paxos learner. Votes are dropped if their log's
    * backlog is full.
    */
-  heard(from: number, message: ToLearner): void {
+  onMessage(from: number, message: ToLearner): void {
     const isKept = message.kind !== 'votes' || this.#node.backlog.admits(message.log);
     this.#inbox.post(isKept ? { kind: 'acceptor', from, message } : withoutVotes(from, message));
   }
@@ -324,7 +324,7 @@ export class Applier {
   }
 
   /** Returns the logs that are blocked by a long command, by the loading of their store, or by a lack of disk space. */
-  heldUp(): string[] {
+  blockedLogs(): string[] {
     const before = this.#ports.clock.now() - LONG_COMMAND_MS;
     const inLongCommand = [...this.#busy].filter(({ work }) => (work?.paused?.since ?? Infinity) <= before);
     return [...new Set([...inLongCommand.map(({ name }) => name), ...this.#node.backlog.withoutSpace])];
@@ -335,7 +335,7 @@ export class Applier {
    * none: a log that waits only for a save continues soon.
    */
   withoutFetches(): string[] {
-    const heldUp = this.heldUp();
+    const heldUp = this.blockedLogs();
     return heldUp.length === 0 ? [] : [...new Set([...heldUp, ...this.#withoutRoom()])];
   }
 

@@ -20,7 +20,7 @@ const LARGE_LOG_BYTES = 1024 * 1024;
  * Bytes that the retention log, whose commands free space, may queue beyond the limit. The margin is wide, because each
  * of the other logs can overshoot the limit by its last batch.
  */
-const RELIEF_BYTES = 16 * 1024 * 1024;
+const RETENTION_EXTRA_BYTES = 16 * 1024 * 1024;
 
 export class Backlog {
   readonly bytesMax: number;
@@ -61,7 +61,7 @@ export class Backlog {
    */
   hasRoomFor(log: string): boolean {
     const own = this.#followed.find(log)?.work?.bytes ?? 0;
-    return this.bytes + own < this.bytesMax + (log === RETENTION_LOG ? RELIEF_BYTES : 0);
+    return this.bytes + own < this.bytesMax + (log === RETENTION_LOG ? RETENTION_EXTRA_BYTES : 0);
   }
 
   /** Whether new votes for this log can be kept. If not, counts them as dropped. */
@@ -78,7 +78,7 @@ export class Backlog {
    * save would block, even one that frees space, so the reserve must be left for the commands that trim and end logs.
    * Call this a few times a second while it returns true.
    */
-  look(): boolean {
+  checkSpace(): boolean {
     if (this.bytes < this.bytesMax / 2) this.#shortage.end();
     this.isDiskNearlyFull = this.#replica.isNearlyFull;
     const logs = this.isDiskNearlyFull ? [...this.#replica.logs()] : [];

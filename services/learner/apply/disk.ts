@@ -9,7 +9,7 @@ import type { Replica } from '../../../shared/replica/replica.ts';
 export const SWEPT_ROWS = 4_000;
 
 /** Save early once this many bytes are unsaved, because a transaction is handed to LMDB in one blocking step. */
-const MUCH_BYTES = 512 * 1024;
+const EARLY_SAVE_BYTES = 512 * 1024;
 
 interface Node {
   readonly replica: Replica;
@@ -50,7 +50,7 @@ export class Saving {
   tick(): boolean {
     const bytes = this.#replica.unsavedBytes;
     const isDue = beatOf(this.#clock.now(), this.#intervalMs) > this.#beat;
-    return isDue || this.#isSweeping || bytes >= MUCH_BYTES ? this.save() : bytes > 0;
+    return isDue || this.#isSweeping || bytes >= EARLY_SAVE_BYTES ? this.save() : bytes > 0;
   }
 
   /** Starts a save unless one is running. Returns false if everything is already on disk. */

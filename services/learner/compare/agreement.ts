@@ -133,7 +133,7 @@ export class Agreement {
    * Forgets which learners had equal digests. Call this when the local log has stopped or was replaced by a copy,
    * because those matches were with the old state.
    */
-  doubt(log: string): void {
+  forgetMatches(log: string): void {
     for (const report of this.#logs.get(log)?.reports.values() ?? []) report.equal = undefined;
   }
 
@@ -156,9 +156,13 @@ export class Agreement {
     if (!isEqual) {
       this.#mismatches++;
       report.equal = undefined;
-      if (divergence === undefined || slot < divergence.slot || this.#isNews(log, divergence, learner, slot)) {
-        const said = this.#equalAt(log, slot, mine).set(learner, copyOf(theirs));
-        this.#divergences.set(log, { slot, mine, theirs: said });
+      if (
+        divergence === undefined ||
+        slot < divergence.slot ||
+        this.#replacesDivergence(log, divergence, learner, slot)
+      ) {
+        const reported = this.#equalAt(log, slot, mine).set(learner, copyOf(theirs));
+        this.#divergences.set(log, { slot, mine, theirs: reported });
       } else if (slot === divergence.slot) divergence.theirs.set(learner, copyOf(theirs));
       return false;
     }
@@ -233,11 +237,11 @@ export class Agreement {
   }
 
   /** Whether a mismatch at a higher slot should replace the recorded divergence. */
-  #isNews(log: string, divergence: Divergence, learner: number, slot: number): boolean {
+  #replacesDivergence(log: string, divergence: Divergence, learner: number, slot: number): boolean {
     const { slot: before, mine, theirs } = divergence;
     if (slot <= before) return false;
-    const said = theirs.get(learner);
-    if (said !== undefined && bytesEqual(said, mine)) return true;
+    const reported = theirs.get(learner);
+    if (reported !== undefined && bytesEqual(reported, mine)) return true;
     // If a majority has decided already, later mismatches are expected from the outvoted learner and prove nothing new.
     if (this.#majorityOf(log, divergence) !== undefined) return false;
     // A divergence between checkpoints cannot be decided once the log moves on, because a digest at the log's end is
@@ -253,7 +257,7 @@ export class Agreement {
     if (!this.knowsAll) return undefined;
     const majority = Math.floor(this.#countFor(log) / 2) + 1;
     const reports = this.#logs.get(log)?.reports;
-    for (const [digest, group] of groupsOf(divergence.mine, divergence.theirs)) {
+    for (const [digest, group] of groupByDigest(divergence.mine, divergence.theirs)) {
       const members = group.map((learner) => learner ?? this.#self);
       const origins = members.map((learner) => {
         const source = reports?.get(learner)?.source ?? 0;
@@ -336,22 +340,22 @@ export class Agreement {
 
   #judge(log: string, divergence: Divergence): Verdict {
     const { slot, mine, theirs } = divergence;
-    const groups = groupsOf(mine, theirs);
+    const groups = groupByDigest(mine, theirs);
     const own = toHex(mine);
     const right = this.#majorityOf(log, divergence);
     const isClear = new Set([...groups.keys()].map((name) => name.slice(0, SHOWN_DIGITS))).size === groups.size;
     const shown = (name: string): string => (isClear ? name.slice(0, SHOWN_DIGITS) : name);
     const where = `log "${log}": at slot ${slot} the state of this learner has digest ${shown(own)}`;
-    const said = [...groups]
+    const reported = [...groups]
       .map(([name, who]) => [name, who.filter((learner) => learner !== undefined)] as const)
       .flatMap(([name, who]) => (who.length === 0 ? [] : [`${shown(name)} at learner ${who.join(' and ')}`]))
       .join(', ');
     if (right !== undefined && right !== own)
       return {
         kind: 'outvoted',
-        text: `R11: ${where}, and a majority has another: ${said}. This learner copies the log from the majority, once after each start. If the log stays stopped, see docs/run/alerts.md#synoddigestmismatch`,
+        text: `R11: ${where}, and a majority has another: ${reported}. This learner copies the log from the majority, once after each start. If the log stays stopped, see docs/run/alerts.md#synoddigestmismatch`,
       };
-    const text = `R11: ${where}, and others differ: ${said}`;
+    const text = `R11: ${where}, and others differ: ${reported}`;
     if (right !== undefined) return { kind: 'upheld', text };
     const all = this.#countFor(log);
     if (!this.knowsAll) return { kind: 'diverged', text: `${text}. No acceptor has said yet which learners there are` };
@@ -377,7 +381,7 @@ const SHOWN_DIGITS = 16;
 /** The ids of the learners that have each digest (in hex). `undefined` stands for this learner. */
 type Groups = ReadonlyMap<string, readonly (number | undefined)[]>;
 
-function groupsOf(mine: Uint8Array, theirs: ReadonlyMap<number, Uint8Array>): Groups {
+function groupByDigest(mine: Uint8Array, theirs: ReadonlyMap<number, Uint8Array>): Groups {
   const groups = new Map<string, (number | undefined)[]>([[toHex(mine), [undefined]]]);
   for (const [learner, digest] of theirs) groups.getOrInsert(toHex(digest), []).push(learner);
   return groups;

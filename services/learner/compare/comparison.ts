@@ -98,7 +98,7 @@ export class Comparison {
 
   down(learner: number): void {
     this.#changed.delete(learner);
-    for (const said of this.#stalled.values()) said.delete(learner);
+    for (const positions of this.#stalled.values()) positions.delete(learner);
   }
 
   /** Discards a learner's digests, because it has left the cluster or has started again on an empty disk. */
@@ -128,7 +128,7 @@ export class Comparison {
    */
   askAbout(logs: readonly string[]): void {
     this.#stalled = new Map(logs.map((log) => [log, this.#stalled.get(log) ?? new Map<number, number>()]));
-    for (const [log, said] of this.#stalled) if (!this.#isFurtherElsewhere(log, said)) this.changed(log);
+    for (const [log, positions] of this.#stalled) if (!this.#isFurtherElsewhere(log, positions)) this.changed(log);
   }
 
   /**
@@ -138,12 +138,15 @@ export class Comparison {
   noFurtherElsewhere(connected: readonly number[]): string[] {
     return [...this.#stalled]
       .filter(([log]) => connected.length > 0 || this.#node.agreement.isAloneWith(log))
-      .filter(([log, said]) => connected.every((learner) => said.has(learner)) && !this.#isFurtherElsewhere(log, said))
+      .filter(
+        ([log, positions]) =>
+          connected.every((learner) => positions.has(learner)) && !this.#isFurtherElsewhere(log, positions),
+      )
       .map(([log]) => log);
   }
 
-  #isFurtherElsewhere(log: string, said: ReadonlyMap<number, number>): boolean {
-    return Math.max(0, ...said.values()) > (this.#node.replica.progress(log)?.next ?? 0);
+  #isFurtherElsewhere(log: string, positions: ReadonlyMap<number, number>): boolean {
+    return Math.max(0, ...positions.values()) > (this.#node.replica.progress(log)?.next ?? 0);
   }
 
   /** Call every `compare.interval`. */
@@ -184,10 +187,10 @@ export class Comparison {
    * Builds the response to another learner's message: this learner's digests at the same slots, and its positions.
    * Throws INVALID_ARGUMENT.
    */
-  answer(told: Comparisons): Comparisons {
+  answer(received: Comparisons): Comparisons {
     const out: Gathered = { digests: [], learned: [] };
-    for (const digest of told.digests) this.#answerDigest(out, digest);
-    for (const { log } of told.learned) this.#addLearned(out, log);
+    for (const digest of received.digests) this.#answerDigest(out, digest);
+    for (const { log } of received.learned) this.#addLearned(out, log);
     return out;
   }
 
@@ -202,16 +205,16 @@ export class Comparison {
   }
 
   /** Records another learner's positions, and compares its digests with the local ones. Throws INVALID_ARGUMENT. */
-  hear(learner: number, { digests, learned }: Comparisons): void {
+  receive(learner: number, { digests, learned }: Comparisons): void {
     const { agreement } = this.#node;
     const hadDiverged = agreement.hasDiverged();
-    this.#hearLearned(learner, learned);
-    for (const digest of digests) this.#hearDigest(learner, digest);
+    this.#receivePositions(learner, learned);
+    for (const digest of digests) this.#receiveDigest(learner, digest);
     // One more digest may make a majority, or end the divergence.
     if (hadDiverged || agreement.hasDiverged()) this.#node.onDivergence();
   }
 
-  #hearLearned(learner: number, learned: readonly Learned[]): void {
+  #receivePositions(learner: number, learned: readonly Learned[]): void {
     const { replica, agreement, followed } = this.#node;
     for (const report of learned) {
       const { log, watermark, held, source } = report;
@@ -233,7 +236,7 @@ export class Comparison {
     }
   }
 
-  #hearDigest(learner: number, { log, slot, digest }: Digest): void {
+  #receiveDigest(learner: number, { log, slot, digest }: Digest): void {
     if (digest.length !== DIGEST_BYTES)
       refuse(`a digest has ${digest.length} bytes: ${String(DIGEST_BYTES)} are needed`);
     const mine = this.#node.placement.isPeer(learner, log) ? this.#digestAt(log, slot) : undefined;

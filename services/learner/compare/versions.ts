@@ -48,7 +48,7 @@ interface VersionsPorts {
   readonly node: Pick<LearnerNode, 'replica' | 'missing'>;
   /** This learner's state machines, by name. */
   readonly machines: ReadonlyMap<string, Pick<StateMachine, 'version'>>;
-  readonly kept: VersionRecords;
+  readonly records: VersionRecords;
   /** `isComplete` is false while there may be learners that are not known here. */
   readonly directory: { readonly isComplete: boolean };
   /** The other learners that are known now. */
@@ -71,7 +71,7 @@ export class Versions {
     const oldest = oldestVersion(machine);
     if (!this.#ports.directory.isComplete) return oldest;
     const at = ({ id, machines }: Other): number =>
-      machines.size === 0 ? this.#ports.kept.of(id, machine) : Math.max(oldest, machines.get(machine) ?? 0);
+      machines.size === 0 ? this.#ports.records.of(id, machine) : Math.max(oldest, machines.get(machine) ?? 0);
     return Math.min(own, ...this.#ports.others().map(at));
   }
 
@@ -80,16 +80,17 @@ export class Versions {
    * if that learner reports a lower one. Call this periodically.
    */
   keep(): void {
-    const { kept, directory } = this.#ports;
+    const { records, directory } = this.#ports;
     const others = this.#ports.others();
-    if (directory.isComplete) kept.forget([...kept.learners].filter((id) => !others.some((other) => other.id === id)));
-    const heard = others.filter(({ machines }) => machines.size > 0);
+    if (directory.isComplete)
+      records.forget([...records.learners].filter((id) => !others.some((other) => other.id === id)));
+    const connected = others.filter(({ machines }) => machines.size > 0);
     for (const machine of this.#ports.machines.keys()) {
       const ofAll = this.versionOf(machine);
-      kept.keepInUse(machine, ofAll);
-      for (const { id, machines } of heard) {
-        const reached = Math.max(kept.of(id, machine), ofAll);
-        kept.keep(id, machine, Math.min(reached, machines.get(machine) ?? 0));
+      records.keepInUse(machine, ofAll);
+      for (const { id, machines } of connected) {
+        const reached = Math.max(records.of(id, machine), ofAll);
+        records.keep(id, machine, Math.min(reached, machines.get(machine) ?? 0));
       }
     }
   }
@@ -101,7 +102,7 @@ export class Versions {
    */
   requireEverywhere(machine: string): void {
     const lacks = ({ id, machines }: Other): boolean =>
-      machines.size === 0 ? this.#ports.kept.lacked(id, machine) : !machines.has(machine);
+      machines.size === 0 ? this.#ports.records.lacked(id, machine) : !machines.has(machine);
     const without = this.#ports.others().find(lacks)?.id;
     if (without === undefined) return;
     const isInUse = (this.#ports.node.replica.progress(machineLog(machine))?.next ?? 0) > 0;

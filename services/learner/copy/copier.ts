@@ -5,10 +5,10 @@
 import { messageOf, SynodError } from '../../../shared/base/errors.ts';
 import type { Log } from '../../../shared/base/log.ts';
 import { Parts } from '../../../shared/replica/parts.ts';
-import type { Copy, CopyQuestion } from '../../../shared/replica/parts.ts';
+import type { Copy, CopyQuery } from '../../../shared/replica/parts.ts';
 import type { CopyAttempts, FollowedLog } from '../followed-log.ts';
-import { takeBatches, takeRows } from './taking.ts';
-import type { Taker } from './taking.ts';
+import { receiveBatches, receiveRows } from './taking.ts';
+import type { ReceivingNode } from './taking.ts';
 
 /** The form in which a log was copied: `chosen` for batches of entries, `snapshot` for rows. */
 export type Outcome = 'chosen' | 'snapshot';
@@ -17,7 +17,7 @@ export interface CopierPorts {
   readonly log: Log;
   /** The learners that can be asked: those that are connected, or all others if none is. */
   readonly learners: () => readonly number[];
-  readonly copy: (learner: number, question: CopyQuestion) => Copy;
+  readonly copy: (learner: number, question: CopyQuery) => Copy;
   readonly onCopied: (outcome: Outcome | 'failed') => void;
 }
 
@@ -28,7 +28,7 @@ const FAILURES_MAX = 20;
 const LACKING: ReadonlySet<string> = new Set(['NOT_FOUND', 'OUT_OF_RANGE', 'FAILED_PRECONDITION']);
 
 export class Copier {
-  readonly #node: Taker;
+  readonly #node: ReceivingNode;
   readonly #ports: CopierPorts;
   readonly #running = new Set<FollowedLog>();
   /** The logs that wait until fewer than `RUNNING_MAX` copies are running. There may be thousands. */
@@ -40,7 +40,7 @@ export class Copier {
   readonly #slow = new Set<number>();
   #turn = 0;
 
-  constructor(node: Taker, ports: CopierPorts) {
+  constructor(node: ReceivingNode, ports: CopierPorts) {
     this.#node = node;
     this.#ports = ports;
   }
@@ -55,7 +55,7 @@ export class Copier {
     // Try each learner once without delay. After every full round of failures, skip one more call, because an aborted
     // copy leaves rows to clean up.
     const rounds = Math.floor(attempts.failures / (this.#ports.learners().length || Infinity));
-    if (attempts.passed++ < rounds) return;
+    if (attempts.skipped++ < rounds) return;
     if (this.#running.size < RUNNING_MAX) this.#start(log, attempts);
     else this.#queued.add(log);
   }
@@ -70,7 +70,7 @@ export class Copier {
       if (attempts === undefined || attempts.failures + attempts.lacking.size === 0) continue;
       attempts.lacking.delete(learner);
       attempts.failures = 0;
-      if (!this.#slow.has(learner)) attempts.giver ??= learner;
+      if (!this.#slow.has(learner)) attempts.preferred ??= learner;
       this.ask(log);
     }
   }
@@ -91,10 +91,17 @@ export class Copier {
   }
 
   #newAttempts(): CopyAttempts {
-    return { running: undefined, failures: 0, passed: 0, turn: this.#turn++, giver: undefined, lacking: new Map() };
+    return {
+      running: undefined,
+      failures: 0,
+      skipped: 0,
+      turn: this.#turn++,
+      preferred: undefined,
+      lacking: new Map(),
+    };
   }
 
-  #questionAbout(log: string): CopyQuestion {
+  #questionAbout(log: string): CopyQuery {
     const { replica, followed } = this.#node;
     return { log, from: replica.progress(log)?.next ?? 0, whole: followed.find(log)?.isDamaged === true };
   }
@@ -105,16 +112,16 @@ export class Copier {
     // Prefer the responsive learners that own the log. After a failure, or if those have nothing, try all: only the
     // learners of a store's former group may have it.
     const isLikely = (each: number): boolean =>
-      each === attempts.giver || (this.#node.placement.isOwnedBy(each, log.name) && !this.isLost(log.name, [each]));
+      each === attempts.preferred || (this.#node.placement.isOwnedBy(each, log.name) && !this.isLost(log.name, [each]));
     const quick = attempts.failures > 0 ? [] : learners.filter((each) => isLikely(each) && !this.#slow.has(each));
     const among = quick.length > 0 ? quick : learners;
-    const learner = among.find((each) => each === attempts.giver) ?? among[attempts.turn++ % among.length];
-    attempts.giver = undefined;
+    const learner = among.find((each) => each === attempts.preferred) ?? among[attempts.turn++ % among.length];
+    attempts.preferred = undefined;
     if (learner === undefined || log.state === 'ended') return;
     this.#running.add(log);
     void this.#copy(log, attempts, learner)
       .catch((error: unknown) => {
-        [attempts.failures, attempts.passed] = [Math.min(attempts.failures + 1, FAILURES_MAX), 0];
+        [attempts.failures, attempts.skipped] = [Math.min(attempts.failures + 1, FAILURES_MAX), 0];
         if (error instanceof SynodError && error.code === 'DEADLINE_EXCEEDED') this.#slow.add(learner);
         this.#ports.log.warn(
           { log: log.name, learner, error: messageOf(error) },
@@ -152,10 +159,10 @@ export class Copier {
       else if (!hasRows) lacks();
       if (header.to < question.from)
         throw new SynodError('OUT_OF_RANGE', `log "${log.name}" ends before slot ${header.to} at ${copy.from}`);
-      if (hasRows) await takeRows(this.#node, log, header, parts, learner);
-      else await takeBatches(this.#node, log, parts);
+      if (hasRows) await receiveRows(this.#node, log, header, parts, learner);
+      else await receiveBatches(this.#node, log, parts);
       attempts.failures = 0;
-      if (header.to > question.from) attempts.giver = learner;
+      if (header.to > question.from) attempts.preferred = learner;
       this.#slow.delete(learner);
       return hasRows ? 'snapshot' : 'chosen';
     } catch (error) {

@@ -9,18 +9,18 @@ import { COPY_LAYOUT, inParts } from '../../../shared/replica/copies.ts';
 import type { CopyOut } from '../../../shared/replica/copies.ts';
 import { stoppedError } from '../../../shared/replica/damage.ts';
 import { addRows } from '../../../shared/replica/parts.ts';
-import type { CopyPart, CopyQuestion } from '../../../shared/replica/parts.ts';
+import type { CopyPart, CopyQuery } from '../../../shared/replica/parts.ts';
 import type { Stopped } from '../../../shared/replica/types.ts';
 import { writeBallot } from '../../../shared/wire/codec/fields.ts';
 import { STALL_MS } from './taking.ts';
-import type { Taker } from './taking.ts';
+import type { ReceivingNode } from './taking.ts';
 
-export interface CopyRequest extends CopyQuestion {
+export interface CopyRequest extends CopyQuery {
   /** The newest row layout that the receiver understands, or 0 if it accepts only batches. */
   readonly layout: number;
 }
 
-type Giver = Pick<Taker, 'replica' | 'followed' | 'scheduler' | 'copyLimits' | 'newHash'> & {
+type CopyingNode = Pick<ReceivingNode, 'replica' | 'followed' | 'scheduler' | 'copyLimits' | 'newHash'> & {
   readonly missing: { isLost(log: string): boolean };
 };
 
@@ -39,14 +39,14 @@ interface Need {
 const SERVED_MAX = 8;
 
 export class CopySource {
-  readonly #node: Giver;
+  readonly #node: CopyingNode;
   readonly #clock: Clock;
   /** The claims of recent copies of state machine logs, each with the time at which it expires. */
   readonly #needed = new Map<Need, number>();
   /** The outgoing copies in progress. A copy of rows maps to its snapshot. */
   readonly #open = new Map<CopyRequest, CopyOut | undefined>();
 
-  constructor(node: Giver, clock: Clock) {
+  constructor(node: CopyingNode, clock: Clock) {
     this.#node = node;
     this.#clock = clock;
   }
@@ -85,7 +85,7 @@ export class CopySource {
     const areRows = this.#areRowsBetter(given);
     const { next = 0 } = replica.progress(log) ?? {};
     const stopped = followed.stopOf(log);
-    this.#requireGivable(given, next, stopped, areRows);
+    this.#requireSendable(given, next, stopped, areRows);
     // A request that starts where an earlier copy ended shows that the earlier one arrived, so release its claim.
     // Otherwise a running backup would always pin the last `STALL_MS` of entries.
     const last = this.#needed.keys().find((each) => each.log === log && each.end === from);
@@ -119,7 +119,7 @@ export class CopySource {
     );
   }
 
-  #requireGivable(
+  #requireSendable(
     { log, from, whole }: CopyRequest,
     next: number,
     stopped: Stopped | undefined,

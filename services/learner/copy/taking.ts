@@ -42,7 +42,7 @@ export const COPY_LIMITS: CopyLimits = { nearSlots: 10_000, aheadSlots: 10_000, 
 export const STALL_MS = 30_000;
 
 /** The parts of the learner node that receiving a copy uses. */
-export interface Taker {
+export interface ReceivingNode {
   readonly replica: Replica;
   readonly machine: Learner;
   readonly followed: FollowedLogs;
@@ -65,7 +65,7 @@ const SMALL_PARTS = 4;
 /** Receiving pauses for a save once this many bytes are unsaved. */
 const UNSAVED_BYTES = 4 * 1024 * 1024;
 
-export async function takeBatches(node: Taker, log: FollowedLog, parts: Parts): Promise<void> {
+export async function receiveBatches(node: ReceivingNode, log: FollowedLog, parts: Parts): Promise<void> {
   const { replica, machine, applier, waiting, copyLimits } = node;
   for (let part = await parts.batch(); part !== undefined; part = await parts.batch()) {
     const { first, batch, ballot } = readChosen(part);
@@ -86,8 +86,8 @@ export async function takeBatches(node: Taker, log: FollowedLog, parts: Parts): 
 }
 
 /** Receives a whole log as rows. The local log is unchanged until the copy is complete. */
-export async function takeRows(
-  node: Taker,
+export async function receiveRows(
+  node: ReceivingNode,
   log: FollowedLog,
   header: CatchUpHeader,
   parts: Parts,
@@ -131,7 +131,7 @@ function hasSpace(replica: Replica, isBesideOwn: boolean): boolean {
   return left - replica.unsavedBytes >= reserve * (isBesideOwn ? 1.25 : 0.5);
 }
 
-function* untilStopping(node: Taker, steps: Generator<void, void>): Generator<void, void> {
+function* untilStopping(node: ReceivingNode, steps: Generator<void, void>): Generator<void, void> {
   for (const _pause of steps) {
     yield;
     if (node.isStopping) throw new SynodError('UNAVAILABLE', 'this learner is stopping');

@@ -36,7 +36,7 @@ interface Node<T> {
 }
 type Tree<T> = Node<T> | undefined;
 
-export class ByBounds<T> {
+export class IntervalTree<T> {
   readonly #boundsOf: (item: T) => Bounds;
   readonly #items = new Map<T, Node<T>>();
   #arrivals = 0;
@@ -134,7 +134,7 @@ function measured<T>(node: Node<T>): Node<T> {
 }
 
 /** A tree rotation: the child on `side` takes the place of `node`. */
-function lifted<T>(node: Node<T>, side: Side, other: Side): Node<T> {
+function rotate<T>(node: Node<T>, side: Side, other: Side): Node<T> {
   const child = node[side];
   if (child === undefined) return node;
   node[side] = child[other];
@@ -147,8 +147,8 @@ function balanced<T>(node: Node<T>): Node<T> {
   if (Math.abs(lean) < 2) return measured(node);
   const [high, low]: [Side, Side] = lean > 0 ? ['left', 'right'] : ['right', 'left'];
   const child = node[high];
-  if (child !== undefined && heightOf(child[low]) > heightOf(child[high])) node[high] = lifted(child, low, high);
-  return lifted(node, high, low);
+  if (child !== undefined && heightOf(child[low]) > heightOf(child[high])) node[high] = rotate(child, low, high);
+  return rotate(node, high, low);
 }
 
 function withoutRoot<T>({ left, right }: Node<T>): Tree<T> {

@@ -27,7 +27,7 @@ const OPEN_END = Uint8Array.of(0);
 export function changesService(store: ServedStore): ServedService {
   return service(served(ChangesServiceService), {
     changes: (request, call) =>
-      store.read(call, 'serializable', (state, access) => changesOf({ state, access }, request)),
+      store.read(call, 'serializable', (state, access) => findChanges({ state, access }, request)),
   });
 }
 
@@ -36,7 +36,7 @@ interface Reader {
   readonly access: Access;
 }
 
-function* changesOf(reader: Reader, request: ChangesRequest): Steps<ChangesResponse> {
+function* findChanges(reader: Reader, request: ChangesRequest): Steps<ChangesResponse> {
   const { revision, compacted } = reader.state.head;
   reader.access.identify();
   const [limit, part] = [Math.min(request.limit, CHANGES_MAX), textOfBytes(request.keyPart)];

@@ -42,7 +42,7 @@ export function clusterService(store: ServedStore, listing: Listing = (members) 
     memberList: async ({ linearizable }, call) => {
       // Refuse as soon as no quorum is connected, without the usual confirmation, because Synod's client uses this call
       // to choose a learner.
-      const why = wantsLeader(call) ? store.ports.deafness() : undefined;
+      const why = wantsLeader(call) ? store.ports.whyNoQuorum() : undefined;
       if (why !== undefined) throw noLeader(why);
       return store.look(call, linearizable ? 'linearizable' : 'serializable', ({ members }, permits) => {
         requireUserOrOperator(permits, call);

@@ -11,7 +11,7 @@ import type { StoreNode } from './node.ts';
  * How much history stays readable, by age and by number of revisions. Undefined means no such limit. With both, a
  * revision stays until both allow its removal.
  */
-export interface Kept {
+export interface HistoryLimits {
   readonly ms: number | undefined;
   readonly revisions: number | undefined;
   /**
@@ -22,40 +22,40 @@ export interface Kept {
 }
 
 /** A sample of the store's revision at a time on this learner's clock. */
-export interface Seen {
+export interface RevisionSample {
   readonly at: number;
   readonly revision: number;
 }
 
 /** Approximate maximum number of revision samples, however long the retention period is. */
-const SEEN_MAX = 1_000;
+const SAMPLES_MAX = 1_000;
 const STEP_MS_MIN = 1_000;
 const STEP_MS_MAX = 60_000;
 
 export class Compactor {
   readonly #node: StoreNode;
   readonly #clock: Clock;
-  readonly #kept: Kept;
+  readonly #limits: HistoryLimits;
   /**
    * Samples of the store's revision, oldest first. Of those that are older than the retention period, only the newest
    * is kept.
    */
-  readonly #seen: Seen[];
+  readonly #samples: RevisionSample[];
 
   /**
    * Pass the same `samples` array to the store's next compactor, so that changing the limits does not restart the
    * retention period.
    */
-  constructor(node: StoreNode, clock: Clock, kept: Kept, seen: Seen[]) {
+  constructor(node: StoreNode, clock: Clock, limits: HistoryLimits, samples: RevisionSample[]) {
     this.#node = node;
     this.#clock = clock;
-    this.#kept = kept;
-    this.#seen = seen;
+    this.#limits = limits;
+    this.#samples = samples;
   }
 
   /** Starts compacting periodically, and returns a function that stops it. */
   start(): () => void {
-    const { ms, revisions } = this.#kept;
+    const { ms, revisions } = this.#limits;
     if (ms === undefined && revisions === undefined) return () => undefined;
     const stepMs = Math.min(STEP_MS_MAX, Math.max(STEP_MS_MIN, (ms ?? Infinity) / 10));
     return everyMs(this.#clock, stepMs, () => {
@@ -69,25 +69,25 @@ export class Compactor {
 
   async #step(): Promise<void> {
     const { head } = this.#node;
-    const wanted = Math.min(this.#oldEnough(head.revision), head.revision - (this.#kept.revisions ?? 0));
+    const wanted = Math.min(this.#oldEnough(head.revision), head.revision - (this.#limits.revisions ?? 0));
     if (wanted <= Math.max(0, head.compacted)) return;
     // Catch up first, because a learner that is partitioned from the acceptors must not act on stale revisions.
     await this.#node.barrier();
-    if (this.#kept.isCurrent !== undefined && !(await this.#kept.isCurrent())) return;
+    if (this.#limits.isCurrent !== undefined && !(await this.#limits.isCurrent())) return;
     const request = { $case: 'compaction', value: { revision: BigInt(wanted), physical: false } } as const;
     const authRevision = BigInt(this.#node.state.live.users.revision);
     await this.#node.submit({ user: ROOT, authRevision, request });
   }
 
   #oldEnough(revision: number): number {
-    const { ms } = this.#kept;
+    const { ms } = this.#limits;
     if (ms === undefined) return revision;
     const now = this.#clock.now();
-    const last = this.#seen.at(-1);
-    if (last === undefined || (last.revision !== revision && now - last.at >= ms / SEEN_MAX))
-      this.#seen.push({ at: now, revision });
-    while ((this.#seen[1]?.at ?? Infinity) <= now - ms) this.#seen.shift();
-    const [first] = this.#seen;
+    const last = this.#samples.at(-1);
+    if (last === undefined || (last.revision !== revision && now - last.at >= ms / SAMPLES_MAX))
+      this.#samples.push({ at: now, revision });
+    while ((this.#samples[1]?.at ?? Infinity) <= now - ms) this.#samples.shift();
+    const [first] = this.#samples;
     return first !== undefined && first.at <= now - ms ? first.revision : 0;
   }
 }

@@ -14,7 +14,7 @@ import type { KeyValue } from '../../../shared/wire/gen-store/etcd/kv.ts';
 import { RangeRequest_SortOrder as Order } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import type { ResponseHeader } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import { served } from '../../../shared/wire/raw.ts';
-import { enqueue, first, ifCreatedAt, lineOf, newLease, waitUntilFirst } from './lock.ts';
+import { enqueue, first, ifCreatedAt, queueBounds, newLease, waitUntilFirst } from './lock.ts';
 import type { ServedStore } from './served-store.ts';
 import type { Watcher } from './watches.ts';
 
@@ -85,7 +85,7 @@ async function observe(store: ServedStore, name: Uint8Array, stream: Stream<Lead
     resume();
   };
   stream.onCancelled(() => leave());
-  const tell = (kv: KeyValue): void => {
+  const send = (kv: KeyValue): void => {
     hasRoom = stream.send({ header: store.header(), kv });
   };
   /**
@@ -119,24 +119,24 @@ async function observe(store: ServedStore, name: Uint8Array, stream: Stream<Lead
     });
   const guard = (): void =>
     store.guard(stream, (mayRead) => {
-      if (!mayRead(lineOf(name))) stream.fail(new Refusal('permission denied'));
+      if (!mayRead(queueBounds(name))) stream.fail(new Refusal('permission denied'));
     });
   const isOver = (): boolean => stream.isCancelled;
   for (let at: number | undefined; ;) {
     // Send the leader inside the callback and return only its key, so that this loop does not keep the value in memory
     // while it waits.
     const { key, revision } = await leaderAt(store, stream, name, at).then(({ kv, ...rest }) => {
-      if (kv !== undefined && !isOver()) tell(kv);
+      if (kv !== undefined && !isOver()) send(kv);
       return { key: kv?.key, ...rest };
     });
     // Start the permission guard only after the first read has caught up. Before that, this learner may not know of the
     // client's permission.
     if (at === undefined) guard();
     if (isOver()) return;
-    if (key === undefined) at = await next(lineOf(name), revision + 1, ({ version }) => version > 0);
+    if (key === undefined) at = await next(queueBounds(name), revision + 1, ({ version }) => version > 0);
     else {
       at = await next(boundsOf(key, new Uint8Array(0)), revision + 1, (event) => {
-        if (event.version > 0) tell(keyValueOf(event));
+        if (event.version > 0) send(keyValueOf(event));
         return event.version === 0;
       });
     }

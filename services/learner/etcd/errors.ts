@@ -19,11 +19,11 @@ const LATE = { code: codeNumber('UNAVAILABLE'), details: 'etcdserver: request ti
  * etcd clients match on.
  */
 export class Unserved extends SynodError {
-  readonly said: string;
+  readonly etcdText: string;
 
   constructor(said: string, why: string) {
     super('UNAVAILABLE', why);
-    this.said = said;
+    this.etcdText = said;
   }
 }
 
@@ -33,7 +33,7 @@ export function noLeader(why: string): Unserved {
 
 export function storeStatusOf(error: SynodError): Status {
   const status = statusOf(error);
-  const known = knownAs(error);
+  const known = toEtcdStatus(error);
   if (known === undefined) return status;
   // Replace other characters, because trailers must be printable ASCII.
   const cause = status.details.replaceAll(/[^\x20-\x7e]/g, '?');
@@ -44,9 +44,9 @@ export function storeStatusOf(error: SynodError): Status {
  * Returns the status that etcd would give for this error. Undefined if the error already has etcd's wording, or needs
  * no translation.
  */
-function knownAs(error: SynodError): Pick<Status, 'code' | 'details'> | undefined {
+function toEtcdStatus(error: SynodError): Pick<Status, 'code' | 'details'> | undefined {
   if (error instanceof Refusal) return undefined;
-  if (error instanceof Unserved) return { code: LATE.code, details: error.said };
+  if (error instanceof Unserved) return { code: LATE.code, details: error.etcdText };
   switch (error.code) {
     case 'UNAVAILABLE':
     case 'DEADLINE_EXCEEDED':

@@ -64,7 +64,7 @@ export class Housekeeper {
   }
 
   /** Passes in the store's current state. Call this after every command, and with undefined when the log stops. */
-  see(state: StoreState | undefined): void {
+  update(state: StoreState | undefined): void {
     this.#state = state;
     if (state === undefined || isAtRest(state)) return;
     this.#ticker?.wake();

@@ -12,7 +12,7 @@ import type { StoreNode } from './node.ts';
 
 export class LeaderCheck {
   readonly #node: StoreNode;
-  readonly #deafness: () => string | undefined;
+  readonly #whyNoQuorum: () => string | undefined;
   readonly #streams = new Set<Stream<never>>();
   #stopTimer: (() => void) | undefined;
   #isAsking = false;
@@ -20,9 +20,9 @@ export class LeaderCheck {
   #isLeaderless = false;
 
   /** `whyNoQuorum` returns a message while this learner lacks a quorum of acceptors. */
-  constructor(node: StoreNode, deafness: () => string | undefined) {
+  constructor(node: StoreNode, whyNoQuorum: () => string | undefined) {
     this.#node = node;
-    this.#deafness = deafness;
+    this.#whyNoQuorum = whyNoQuorum;
   }
 
   add(stream: Stream<never>): void {
@@ -45,7 +45,7 @@ export class LeaderCheck {
    */
   require(call: Call): void {
     if (!wantsLeader(call)) return;
-    const why = this.#deafness();
+    const why = this.#whyNoQuorum();
     if (why === undefined) this.#isLeaderless = false;
     else if (this.#isLeaderless) throw noLeader(why);
     else void this.#ask();

@@ -50,7 +50,7 @@ export interface Ticket {
 }
 
 /** Returns the key range of a lock or an election: all keys with the prefix `name/`. */
-export function lineOf(name: Uint8Array): { readonly from: Uint8Array; readonly below: Uint8Array } {
+export function queueBounds(name: Uint8Array): { readonly from: Uint8Array; readonly below: Uint8Array } {
   // '0' is the character after '/', so it ends the prefix range.
   return { from: Buffer.concat([name, Buffer.from('/')]), below: Buffer.concat([name, Buffer.from('0')]) };
 }
@@ -62,7 +62,7 @@ export async function enqueue(
   { name, lease: given, value }: { readonly name: Uint8Array; readonly lease: bigint; readonly value: Uint8Array },
 ): Promise<Ticket> {
   const lease = given === 0n ? await newLease(store, call) : given;
-  const key = Buffer.concat([lineOf(name).from, Buffer.from(lease.toString(16))]);
+  const key = Buffer.concat([queueBounds(name).from, Buffer.from(lease.toString(16))]);
   const { succeeded, header, responses } = await ifCreatedAt(store, call, { key, revision: 0n }, [
     { request: { $case: 'requestPut', value: { ...PUT, key, value, lease } } },
   ]);
@@ -125,10 +125,10 @@ export async function waitUntilFirst(
     }
   } catch (error) {
     const value = { key: ticket.key, rangeEnd: NOTHING, prevKv: false };
-    const leaving = [{ request: { $case: 'requestDeleteRange', value } } as const];
+    const removal = [{ request: { $case: 'requestDeleteRange', value } } as const];
     // Delete the ticket only while another key is ahead of it. Otherwise another call with the same lease may already
     // have been granted the lock.
-    if (ahead !== undefined) void ifCreatedAt(store, outliving(call), ticket, leaving, ahead).catch(() => undefined);
+    if (ahead !== undefined) void ifCreatedAt(store, outliving(call), ticket, removal, ahead).catch(() => undefined);
     throw afterChange(error);
   }
 }
@@ -152,7 +152,7 @@ export async function first(
   name: Uint8Array,
   which: Partial<RangeRequest> = { sortOrder: Order.ASCEND },
 ): Promise<{ readonly kv: KeyValue | undefined; readonly revision: number }> {
-  const { from: key, below: rangeEnd } = lineOf(name);
+  const { from: key, below: rangeEnd } = queueBounds(name);
   const request = RangeRequest.fromPartial({ key, rangeEnd, limit: 1n, sortTarget: Target.CREATE, ...which });
   return store.read(call, consistencyOf(request), function* (state, access, hold) {
     access.read(request.key, request.rangeEnd);

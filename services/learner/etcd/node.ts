@@ -103,10 +103,10 @@ export class StoreNode {
 
   start(): void {
     this.#unlisten = this.ports.learner.waiting.listen(this.log, () => {
-      if (this.#findState() !== this.#state) this.#look();
+      if (this.#findState() !== this.#state) this.#refresh();
     });
     this.#housekeeper.start();
-    this.#look();
+    this.#refresh();
   }
 
   stop(): void {
@@ -287,7 +287,7 @@ export class StoreNode {
   applied(slot: number, outcome: Outcome): void {
     const { revision: before } = this.#seen;
     this.logins.add(outcome, this.ports.unixMs());
-    this.#look();
+    this.#refresh();
     const { revision } = this.#seen;
     const { tracer } = this.ports;
     if (before === 0 || tracer === undefined) return;
@@ -303,13 +303,13 @@ export class StoreNode {
     this.#proposer = proposer;
   }
 
-  #look(): void {
+  #refresh(): void {
     const state = this.#findState();
     // If a copy has replaced the state, require a new barrier. The copy may end just before changes that readers have
     // already seen from an unfinished command.
     if (state !== this.#state && (state === undefined || this.#state !== this.#empty)) this.isCurrent = false;
     this.#state = state;
-    this.#housekeeper.see(state);
+    this.#housekeeper.update(state);
     if (state === undefined) return this.watches.stop();
     const { head, live } = (this.known = state);
     // With virtual time, never update the timekeeper, so that it reports no elapsed time.

@@ -8,7 +8,7 @@ import type { ServedStore } from './served-store.ts';
 export class OwnMember {
   readonly #store: ServedStore;
   readonly #learner: number;
-  readonly #usualId: (learner: number) => bigint;
+  readonly #defaultId: (learner: number) => bigint;
   readonly #log: Log;
   /**
    * Whether this learner has been in the list since it started. Once removed, it does not add itself again until it
@@ -17,10 +17,10 @@ export class OwnMember {
   #state: 'new' | 'listed' | 'removed' = 'new';
 
   /** `defaultId` returns the member id that a learner uses when it adds itself to the list. */
-  constructor(store: ServedStore, learner: number, usualId: (learner: number) => bigint, log: Log) {
+  constructor(store: ServedStore, learner: number, defaultId: (learner: number) => bigint, log: Log) {
     this.#store = store;
     this.#learner = learner;
-    this.#usualId = usualId;
+    this.#defaultId = defaultId;
     this.#log = log;
   }
 
@@ -40,7 +40,7 @@ export class OwnMember {
   leaderAmong(learners: readonly number[]): bigint {
     const ids = this.idsOf(learners);
     const named = this.#store.node.state.members.namedLeader;
-    return ids.find((id) => id === named) ?? ids[0] ?? this.#usualId(Math.min(...learners));
+    return ids.find((id) => id === named) ?? ids[0] ?? this.#defaultId(Math.min(...learners));
   }
 
   /**
@@ -52,7 +52,7 @@ export class OwnMember {
     const listed = this.#find(members, this.#learner);
     if (listed !== undefined) return members.map((each) => (each === listed ? { ...each, clientURLs: [url] } : each));
     if (this.#state !== 'new') return members;
-    const [added, own] = [addedFor(members, url), this.#usual(url)];
+    const [added, own] = [addedFor(members, url), this.#defaultMember(url)];
     if (added === undefined) return [...members, own];
     return members.map((each) => (each === added ? { ...added, name: own.name, clientURLs: own.clientURLs } : each));
   }
@@ -83,12 +83,18 @@ export class OwnMember {
     }
     const added = addedFor(members, url);
     if (added !== undefined) return { $case: 'memberStart', value: { ...added, name, clientURLs } };
-    return this.#state === 'removed' ? undefined : { $case: 'publish', value: this.#usual(url) };
+    return this.#state === 'removed' ? undefined : { $case: 'publish', value: this.#defaultMember(url) };
   }
 
-  #usual(url: string): Member {
+  #defaultMember(url: string): Member {
     const learner = this.#learner;
-    return { ID: this.#usualId(learner), name: nameOf(learner), peerURLs: [url], clientURLs: [url], isLearner: false };
+    return {
+      ID: this.#defaultId(learner),
+      name: nameOf(learner),
+      peerURLs: [url],
+      clientURLs: [url],
+      isLearner: false,
+    };
   }
 
   #note(own: Member | undefined): void {

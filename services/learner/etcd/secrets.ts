@@ -46,14 +46,14 @@ export class Secrets {
     return this.#inTurn(call, () => this.cryptography.bcrypt(bytes, BCRYPT_COST));
   }
 
-  async isPassword(given: string, kept: string, call: Call): Promise<boolean> {
-    if (isUsableBcrypt(kept)) {
+  async isPassword(given: string, stored: string, call: Call): Promise<boolean> {
+    if (isUsableBcrypt(stored)) {
       // Truncate the password: older versions of etcd accepted longer ones, and hashed only their beginning.
       const bytes = Buffer.from(given).subarray(0, PASSWORD_BYTES_MAX);
       // Normalize the prefix to `$2a`, because etcd ignores bcrypt's version letter.
-      return this.#inTurn(call, () => this.cryptography.matchesBcrypt(bytes, `$2a${kept.slice(3)}`));
+      return this.#inTurn(call, () => this.cryptography.matchesBcrypt(bytes, `$2a${stored.slice(3)}`));
     }
-    const [kind, salt = '', hash = ''] = kept.split('.');
+    const [kind, salt = '', hash = ''] = stored.split('.');
     if (kind !== 'scrypt') return false;
     const scrypt = (): Promise<Buffer> => this.cryptography.scrypt(given, Buffer.from(salt, 'base64url'), HASH_BYTES);
     return this.#isEqual(await this.#inTurn(call, scrypt), hash);

@@ -49,7 +49,7 @@ export interface StoreSettings extends QuotaSettings {
 /** What all stores of a learner share. */
 export interface ServedPorts {
   /** Returns a message if this learner lacks a quorum of acceptors, and otherwise undefined. */
-  readonly deafness: () => string | undefined;
+  readonly whyNoQuorum: () => string | undefined;
   /** Whether slots of this log are missing here while another learner may have them. */
   readonly isBehindOthers: (log: string) => boolean;
   readonly secrets: Secrets;
@@ -116,7 +116,7 @@ export class ServedStore {
     this.settings = settings;
     this.ports = ports;
     this.traffic = new Traffic(node.ports.clock);
-    this.leader = new LeaderCheck(node, () => ports.deafness());
+    this.leader = new LeaderCheck(node, () => ports.whyNoQuorum());
     this.catchingUp = new CatchingUp(node, () => ports.isBehindOthers(node.log));
   }
 

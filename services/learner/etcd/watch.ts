@@ -115,7 +115,7 @@ class LatestEvents {
    * The one cached entry, keyed weakly by its first event so that it can be collected. Each store has several caches,
    * and thousands of small events take megabytes.
    */
-  #told = new WeakMap<Event, Told>();
+  #cached = new WeakMap<Event, CachedEvents>();
 
   /**
    * Returns the cached encoding of these events, or calls `encode`. Its result may depend only on the events, the
@@ -123,21 +123,21 @@ class LatestEvents {
    */
   of(events: readonly Event[], revision: number, encode: () => Part[]): readonly Part[] {
     const first = events[0] as Event;
-    const told = this.#told.get(first);
+    const cached = this.#cached.get(first);
     if (
-      told?.revision === revision &&
-      told.events.length === events.length &&
-      told.events.every((event, at) => event === events[at])
+      cached?.revision === revision &&
+      cached.events.length === events.length &&
+      cached.events.every((event, at) => event === events[at])
     )
-      return told.parts;
+      return cached.parts;
     const parts = encode();
     if (parts.reduce((sum, { list }) => sum + list.length, 0) <= SHARED_BYTES_MAX)
-      this.#told = new WeakMap([[first, { events, revision, parts }]]);
+      this.#cached = new WeakMap([[first, { events, revision, parts }]]);
     return parts;
   }
 }
 
-interface Told {
+interface CachedEvents {
   readonly events: readonly Event[];
   readonly revision: number;
   readonly parts: readonly Part[];
@@ -168,7 +168,7 @@ class WatchStream {
   start(): void {
     const stream = this.#stream;
     const { node, settings } = this.#store;
-    const stopTimer = everyMs(node.ports.clock, settings.progressMs, () => this.#tellProgress());
+    const stopTimer = everyMs(node.ports.clock, settings.progressMs, () => this.#notifyProgress());
     const unlisten = node.watches.listen(() => this.#answerProgress());
     stream.onDrain = () => {
       this.#isFull = false;
@@ -265,9 +265,11 @@ class WatchStream {
         open.isFresh = true;
         const previous = prevKv ? state : undefined;
         if (open.largeBytes > 0)
-          return this.#sendPart(open, listsOf(toSent(events, previous)), revision, fragment, isPart);
+          return this.#sendPart(open, encodeLists(toSent(events, previous)), revision, fragment, isPart);
         if (events.length === 0) return;
-        for (const part of latest.of(events, revision, () => partsOf(toSent(events, previous), revision, fragment))) {
+        for (const part of latest.of(events, revision, () =>
+          splitIntoParts(toSent(events, previous), revision, fragment),
+        )) {
           // Reuse the complete encoded response if the previous watch had the same id, as the first watches of most
           // streams do.
           if (part.sent?.id !== id)
@@ -278,7 +280,7 @@ class WatchStream {
       measure: (events, revision, state) => {
         const open = this.#open.get(key);
         if (open === undefined) return;
-        for (const { length } of listsOf(toSent(events, prevKv ? state : undefined))) open.largeBytes += length;
+        for (const { length } of encodeLists(toSent(events, prevKv ? state : undefined))) open.largeBytes += length;
         // The revision is too large to send, so the client must list the keys again. Report a compaction, which makes
         // clients do that.
         if (open.largeBytes > REVISION_BYTES_MAX) this.#compacted(open, revision + 1);
@@ -311,7 +313,7 @@ class WatchStream {
     }
     if (isPart) return;
     // The size differs from the measured one, because previous values were compacted in between.
-    if (sending.missingBytes !== 0) return this.#breakOff();
+    if (sending.missingBytes !== 0) return this.#abortStream();
     [this.#sending, open.largeBytes] = [undefined, 0];
     for (const answer of sending.later) this.#write(answer);
     this.#resumeWatches();
@@ -327,7 +329,7 @@ class WatchStream {
    * Ends the stream, which is the only way to retract a partly sent revision. The client then watches again, and gets
    * the real reason.
    */
-  #breakOff(): void {
+  #abortStream(): void {
     this.#stream.fail(new SynodError('UNAVAILABLE', 'a large revision could not be sent to its end'));
   }
 
@@ -338,7 +340,7 @@ class WatchStream {
   #compacted(open: Open, revision: number): void {
     this.#store.node.watches.delete(open.watcher);
     open.isOver = true;
-    if (this.#sending?.open === open) return this.#breakOff();
+    if (this.#sending?.open === open) return this.#abortStream();
     this.#send({ watchId: open.id, canceled: true, compactRevision: BigInt(revision) }, 0);
   }
 
@@ -361,7 +363,7 @@ class WatchStream {
     const open = this.#open.get(idKey(id));
     if (open === undefined) return;
     this.#close(open);
-    if (this.#sending?.open === open) return this.#breakOff();
+    if (this.#sending?.open === open) return this.#abortStream();
     this.#send({ watchId: id, canceled: true, cancelReason });
     // The cancelled watch may have been the last one that delayed a progress request.
     this.#answerProgress();
@@ -398,7 +400,7 @@ class WatchStream {
    * Sends a progress notification to each synced watch that requested them and has had no event since the last
    * interval.
    */
-  #tellProgress(): void {
+  #notifyProgress(): void {
     // Send nothing while the client is not reading, or in the middle of a large revision.
     if (this.#isFull || this.#sending !== undefined) return;
     for (const open of this.#open.values()) {
@@ -456,7 +458,7 @@ function toSent(events: readonly Event[], state: StoreState | undefined): SentEv
 }
 
 /** Encodes events as the `events` field of responses, split into lists that each fit into one response. */
-function listsOf(events: readonly SentEvent[]): Uint8Array[] {
+function encodeLists(events: readonly SentEvent[]): Uint8Array[] {
   return packed(events.map((event) => [event])).map(listOf);
 }
 
@@ -482,7 +484,7 @@ interface Part {
  * Splits the events up to `revision` into responses. A revision is split only if it is too large and the client accepts
  * fragments.
  */
-function partsOf(events: readonly SentEvent[], revision: number, takesFragments: boolean): Part[] {
+function splitIntoParts(events: readonly SentEvent[], revision: number, takesFragments: boolean): Part[] {
   return packed(byRevision(events)).flatMap((whole, at, all) => {
     const upTo = at === all.length - 1 ? revision : Number(whole.at(-1)?.kv?.modRevision);
     const parts = takesFragments ? packed(whole.map((event) => [event])) : [whole];

@@ -13,7 +13,7 @@ import type { Answering } from '../../../shared/base/answers.ts';
 import { SynodError } from '../../../shared/base/errors.ts';
 import type { Steps } from '../../../shared/kv/steps.ts';
 import { Damage, ReplicaDamage } from '../../../shared/replica/damage.ts';
-import { ByBounds } from './by-bounds.ts';
+import { IntervalTree } from './by-bounds.ts';
 import { logStopped } from './errors.ts';
 import { History } from './history.ts';
 
@@ -98,7 +98,7 @@ export class Watches {
   readonly #ports: WatchPorts;
   readonly #watches = new Map<Watcher, Watch>();
   /** The watches that have received all events up to `#revision`, indexed by key range. */
-  readonly #synced = new ByBounds<Watch>(({ watcher }) => watcher.bounds);
+  readonly #synced = new IntervalTree<Watch>(({ watcher }) => watcher.bounds);
   /** The watches that are catching up, in the order in which they are served. */
   readonly #behind = new Set<Watch>();
   readonly #listeners = new Set<() => void>();
@@ -150,7 +150,7 @@ export class Watches {
     const watch: Watch = { watcher, from: from || now, next: from || now + 1, state: 'behind' };
     if (this.#watches.size === 0) this.#leave = this.#ports.attend?.();
     this.#watches.set(watcher, watch);
-    this.#file(watch);
+    this.#requeue(watch);
     this.#catchUp();
   }
 
@@ -176,7 +176,7 @@ export class Watches {
     const watch = this.#watches.get(watcher);
     if (watch?.state !== 'full') return;
     if (watch.large !== undefined) return this.#queueForParts(watch);
-    this.#file(watch);
+    this.#requeue(watch);
     this.#catchUp();
   }
 
@@ -192,7 +192,7 @@ export class Watches {
     this.#view((state) => this.#giveNew(state, before + 1));
     this.#isAdvancing = false;
     this.#catchUp();
-    this.#tellListeners();
+    this.#notifyListeners();
   }
 
   /** Ends all watches with an error, because the store's log has stopped at this learner. */
@@ -225,7 +225,7 @@ export class Watches {
     for (const watch of concerned) {
       if (watch.state !== 'synced') continue;
       watch.next = Math.max(watch.next, from);
-      if (history === undefined) this.#file(watch);
+      if (history === undefined) this.#requeue(watch);
       else bytesLeft -= this.#give(watch, history, state, bytesLeft > 0 && !this.#ports.answers.isFull);
     }
   }
@@ -233,7 +233,7 @@ export class Watches {
   #catchUp(): void {
     if (this.#isCatchingUp || this.#isAdvancing || this.#behind.size === 0) return;
     this.#isCatchingUp = true;
-    this.#run(this.#readOn(0));
+    this.#run(this.#readHistory(0));
   }
 
   /**
@@ -241,7 +241,7 @@ export class Watches {
    * need the same revisions. A watch that is still behind then moves to the end of the queue. After waiting for
    * response memory, this may deliver `creditBytes` even if the memory is full again.
    */
-  *#readOn(creditBytes: number): Steps<void> {
+  *#readHistory(creditBytes: number): Steps<void> {
     for (const first of this.#behind) {
       const history = this.#view((state) => {
         return this.#endIfCompacted(first, state)
@@ -252,8 +252,8 @@ export class Watches {
       for (const watch of [...this.#behind]) {
         if (watch.state !== 'behind' || watch.next < history.from || watch.next > history.upTo) continue;
         if (creditBytes <= 0 && this.#ports.answers.isFull) {
-          this.#tellListeners();
-          whenAnswersFit(this.#ports, this.#ports.name, () => this.#run(this.#readOn(ANSWER_BYTES)));
+          this.#notifyListeners();
+          whenAnswersFit(this.#ports, this.#ports.name, () => this.#run(this.#readHistory(ANSWER_BYTES)));
           return;
         }
         creditBytes -=
@@ -261,10 +261,10 @@ export class Watches {
           0;
         yield;
       }
-      this.#tellListeners();
+      this.#notifyListeners();
     }
     this.#isCatchingUp = false;
-    this.#tellListeners();
+    this.#notifyListeners();
   }
 
   /**
@@ -285,7 +285,7 @@ export class Watches {
       const below = over?.revision ?? runs[0]?.revision ?? history.upTo + 1;
       const events = below > history.upTo ? wanted : wanted.filter(({ revision }) => revision < below);
       watch.next = below;
-      if (events.length > 0) this.#hand(watch, () => watcher.take(events, below - 1, state, false));
+      if (events.length > 0) this.#callWatcher(watch, () => watcher.take(events, below - 1, state, false));
       else if (watch.state === 'behind') {
         const items = [...wanted, ...runs].filter(({ revision }) => revision === below);
         this.#giveLarge(
@@ -295,10 +295,10 @@ export class Watches {
         );
         return bytes;
       }
-      this.#file(watch);
+      this.#requeue(watch);
       return bytes;
     }
-    this.#file(watch);
+    this.#requeue(watch);
     return 0;
   }
 
@@ -308,13 +308,13 @@ export class Watches {
    */
   #giveLarge(watch: Watch, items: readonly (Event | Run)[], state: StoreState): void {
     const { watcher, next: revision } = watch;
-    const { events, isLast } = partsOf(items, watcher)(state);
+    const { events, isLast } = partReader(items, watcher)(state);
     if (isLast) {
       watch.next++;
-      if (events.length > 0) this.#hand(watch, () => watcher.take(events, revision, state, false));
-      return this.#file(watch);
+      if (events.length > 0) this.#callWatcher(watch, () => watcher.take(events, revision, state, false));
+      return this.#requeue(watch);
     }
-    watch.large = { items, pass: watcher.measure ? 'measure' : 'take', nextPart: partsOf(items, watcher) };
+    watch.large = { items, pass: watcher.measure ? 'measure' : 'take', nextPart: partReader(items, watcher) };
     this.#queueForParts(watch);
   }
 
@@ -343,7 +343,7 @@ export class Watches {
         yield;
       }
       this.#catchUp();
-      this.#tellListeners();
+      this.#notifyListeners();
     }
     this.#isGivingParts = false;
   }
@@ -354,18 +354,18 @@ export class Watches {
     if (large.pass === 'take' && !watcher.hasRoom()) return this.#set(watch, 'full');
     const { events, isLast } = large.nextPart(state);
     if (large.pass === 'measure') {
-      this.#hand(watch, () => watcher.measure?.(events, revision, state));
-      if (isLast) [large.pass, large.nextPart] = ['take', partsOf(large.items, watcher)];
+      this.#callWatcher(watch, () => watcher.measure?.(events, revision, state));
+      if (isLast) [large.pass, large.nextPart] = ['take', partReader(large.items, watcher)];
       return;
     }
-    if (events.length > 0 || isLast) this.#hand(watch, () => watcher.take(events, revision, state, !isLast));
+    if (events.length > 0 || isLast) this.#callWatcher(watch, () => watcher.take(events, revision, state, !isLast));
     if (!isLast) return;
     watch.large = undefined;
     watch.next++;
-    this.#file(watch);
+    this.#requeue(watch);
   }
 
-  #hand({ watcher }: Watch, give: () => void): void {
+  #callWatcher({ watcher }: Watch, give: () => void): void {
     try {
       give();
     } catch (error) {
@@ -389,7 +389,7 @@ export class Watches {
    * Marks a watch as synced if it has caught up, and otherwise moves it to the end of the queue of those that are
    * behind.
    */
-  #file(watch: Watch): void {
+  #requeue(watch: Watch): void {
     if (watch.state !== 'ended') this.#set(watch, watch.next > this.#known() ? 'synced' : 'behind');
   }
 
@@ -408,7 +408,7 @@ export class Watches {
     return (this.#revision ??= this.#ports.view((state) => state.head.revision));
   }
 
-  #tellListeners(): void {
+  #notifyListeners(): void {
     for (const listener of this.#listeners) listener();
   }
 
@@ -445,7 +445,7 @@ function sizeOf({ key, size, before }: Event, { readsPrevious }: Watcher, { live
  * Returns a function that reads the next part of a large revision. It takes the state on each call, because a copy may
  * replace the store between two parts.
  */
-function partsOf(items: readonly (Event | Run)[], watcher: Watcher): Large['nextPart'] {
+function partReader(items: readonly (Event | Run)[], watcher: Watcher): Large['nextPart'] {
   let current: Events;
   const all = eventsOf(() => current, items, watcher.bounds);
   return (state) => {

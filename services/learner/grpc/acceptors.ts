@@ -21,7 +21,7 @@ export interface AcceptorStreamsPorts {
   /** Called with an acceptor's id and the number of slots in its votes, for metrics. */
   readonly onVotes: (acceptor: number, slots: number) => void;
   /** Whether a configuration that an acceptor has sent is newer than this learner's (R17). */
-  readonly isNewer: (told: Configuration) => boolean;
+  readonly isNewer: (received: Configuration) => boolean;
   /** Called when the learner must switch to a newer configuration. */
   readonly onConfiguration: (newest: Configuration) => void;
 }
@@ -115,14 +115,14 @@ export class AcceptorStreams {
       read: decodeFollowResponse,
       pulse: pulseOf,
       onPulse: (value) => {
-        acceptors().pulsed(position, value);
+        acceptors().onPulse(position, value);
       },
       welcome: ({ welcome }) => (welcome === undefined ? undefined : { role: 'acceptor', id: welcome.acceptor }),
       onDown: (reason) => {
-        acceptors().lost(position, reason.message);
+        acceptors().onStreamEnd(position, reason.message);
       },
       onFrame: (frame) => {
-        acceptors().heard(position, frame);
+        acceptors().onFrame(position, frame);
         // R5: do not count the votes of an acceptor that failed the disk checks.
         if (acceptors().all[position]?.state !== 'heard') return;
         for (const message of frame.messages) if (message.kind === 'votes') onVotes(id, message.count);

@@ -1,6 +1,6 @@
 /** Copies of logs between learners, as gRPC streams. */
 import { SynodError } from '../../../shared/base/errors.ts';
-import type { Copy, CopyPart, CopyQuestion } from '../../../shared/replica/parts.ts';
+import type { Copy, CopyPart, CopyQuery } from '../../../shared/replica/parts.ts';
 import { STALL_MS } from '../copy/taking.ts';
 import type { LearnerNode } from '../node.ts';
 import { COPY_LAYOUT } from '../../../shared/replica/copies.ts';
@@ -18,10 +18,10 @@ import type { Stream } from '../../../shared/wire/calls.ts';
  * How long to wait for each part of a copy, in milliseconds. The sender may have to load a large session table before
  * the first.
  */
-const PATIENCE_MS = STALL_MS + 10_000;
+const PART_TIMEOUT_MS = STALL_MS + 10_000;
 
 /** Requests a copy of a log from another learner. The copy fails with DEADLINE_EXCEEDED if it stalls. */
-export function openCopy(connection: Channel, header: Header, question: CopyQuestion): Copy {
+export function openCopy(connection: Channel, header: Header, question: CopyQuery): Copy {
   const request = { header: writeHeader(header), layout: COPY_LAYOUT, ...question };
   const abort = new AbortController();
   const stream = connection.serverStream(LearnerServiceService.catchUp, request, { signal: abort.signal });
@@ -36,8 +36,11 @@ export async function* inTime<T>(stream: AsyncIterable<T>, from: string, clock: 
   const messages = stream[Symbol.asyncIterator]();
   for (;;) {
     const coming = messages.next();
-    if (!(await within(clock, PATIENCE_MS, coming)))
-      throw new SynodError('DEADLINE_EXCEEDED', `the copy from ${from} has stood still for ${PATIENCE_MS / 1_000} s`);
+    if (!(await within(clock, PART_TIMEOUT_MS, coming)))
+      throw new SynodError(
+        'DEADLINE_EXCEEDED',
+        `the copy from ${from} has stood still for ${PART_TIMEOUT_MS / 1_000} s`,
+      );
     const next = await coming;
     if (next.done === true) return;
     yield next.value;
@@ -66,7 +69,7 @@ const UNREAD_MS = 60_000;
 /**
  * While waiting for the receiver, check this often (in milliseconds) that the copy's snapshot is not filling the disk.
  */
-const LOOK_MS = 1_000;
+const SPACE_CHECK_MS = 1_000;
 
 /** Streams a copy to another learner, as fast as it reads. */
 export async function serveCopy(
@@ -80,7 +83,7 @@ export async function serveCopy(
     if (stream.send({ part })) continue;
     const written = drained(stream);
     const until = clock.now() + UNREAD_MS;
-    while (!(await within(clock, LOOK_MS, written))) {
+    while (!(await within(clock, SPACE_CHECK_MS, written))) {
       if (clock.now() >= until)
         throw new SynodError('DEADLINE_EXCEEDED', `nothing of the copy was read for ${UNREAD_MS / 1_000} s`);
       copies.requireSpace(request);

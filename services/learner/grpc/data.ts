@@ -20,7 +20,7 @@ import type { MachineOf } from '../../../shared/machine/state-machine.ts';
 import type { RowDisk } from '../../../shared/replica/disk.ts';
 import { Replica } from '../../../shared/replica/replica.ts';
 import type { LearnerConfig } from '../config.ts';
-import { KeptVersions } from './versions.ts';
+import { SavedVersions } from './versions.ts';
 
 export interface DataPorts extends Pick<RolePorts, 'log' | 'onFatal'> {
   /** For tests: a replica to use instead of the one in the data directory. */
@@ -36,7 +36,7 @@ interface Full {
 
 export class Data {
   readonly replica: Replica;
-  readonly versions: KeptVersions;
+  readonly versions: SavedVersions;
   readonly disputed: PersistentList<Disputed>;
   readonly #lock: DirectoryLock;
   readonly #file: string | undefined;
@@ -49,14 +49,14 @@ export class Data {
     file: string | undefined,
     full: Full,
     {
-      folder,
+      directory,
       log,
       versions,
-    }: { readonly folder?: string; readonly log: DataPorts['log']; readonly versions: KeptVersions },
+    }: { readonly directory?: string; readonly log: DataPorts['log']; readonly versions: SavedVersions },
   ) {
     this.replica = replica;
     this.versions = versions;
-    this.disputed = new PersistentList(folder, DISPUTED, log);
+    this.disputed = new PersistentList(directory, DISPUTED, log);
     this.#lock = lock;
     this.#file = file;
     this.#full = full;
@@ -78,7 +78,7 @@ export class Data {
         noLock,
         undefined,
         { why: undefined },
-        { log, versions: new KeptVersions(undefined, log) },
+        { log, versions: new SavedVersions(undefined, log) },
       );
     }
     requireComplete(data);
@@ -101,7 +101,7 @@ export class Data {
     };
     try {
       // Check the versions first: opening the replica writes to it, which a build that is too old must not do.
-      const versions = new KeptVersions(data, log);
+      const versions = new SavedVersions(data, log);
       versions.requireKnownCommands();
       const onUnnamed = (number: number): void => {
         const what = `log number ${number} of the learner's replica is damaged, and even its name cannot be read`;
@@ -110,7 +110,7 @@ export class Data {
       const replica =
         given ??
         (await openReplica({
-          folder: data,
+          directory: data,
           identity,
           machineOf,
           onFull,
@@ -120,7 +120,7 @@ export class Data {
         }));
       watch();
       return new Data(replica, { release: () => lock.release().finally(() => unwatch()) }, file, full, {
-        folder: data,
+        directory: data,
         log,
         versions,
       });
@@ -134,7 +134,7 @@ export class Data {
    * Logs a warning when the disk becomes nearly full. It may never become completely full, because large logs are
    * paused from then on. Call this periodically.
    */
-  lookAtSpace(): void {
+  checkSpace(): void {
     if (!this.replica.isNearlyFull || this.#file === undefined) return this.#shortage.end();
     this.#shortage.begin({
       cause: `the disk is nearly full: ${spaceText(dirname(this.#file))}`,

@@ -16,7 +16,7 @@ import { checkHeader, readHeader, writeHeader } from '../../../shared/wire/codec
 import { LearnerServiceService } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
 import type { CompareRequest, CompareResponse } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
 import { Versions } from '../compare/versions.ts';
-import type { KeptVersions } from './versions.ts';
+import type { SavedVersions } from './versions.ts';
 import type { Call, Listener, Stream } from '../../../shared/wire/calls.ts';
 
 export interface PeerLink {
@@ -27,7 +27,7 @@ export interface PeerLink {
   /**
    * The disk id that the learner sent on the streams that it opened to this one. `disk` is the one from its responses.
    */
-  saidDisk: string | undefined;
+  inboundDisk: string | undefined;
   /** The versions of the learner's state machines. Empty until it has connected. */
   machines: ReadonlyMap<string, number>;
   /** The number of streams that the learner has open to this one. */
@@ -36,7 +36,7 @@ export interface PeerLink {
 
 const QUEUE_BYTES = 4 * 1024 * 1024;
 /** A learner counts as running if its last message is at most this many milliseconds old. */
-const HEARD_MS = 2_000;
+const ALIVE_MS = 2_000;
 
 export class Peers {
   /** The other learners whose addresses are known. */
@@ -54,7 +54,7 @@ export class Peers {
     host: MemberPorts,
     node: LearnerNode,
     machines: ReadonlyMap<string, Pick<StateMachine, 'version'>>,
-    kept: KeptVersions,
+    records: SavedVersions,
   ) {
     this.#directory = directory;
     this.#host = host;
@@ -62,7 +62,7 @@ export class Peers {
     this.#machines = machines;
     const others = (): Pick<PeerLink, 'id' | 'machines'>[] =>
       this.ids.map((id) => this.links.find((link) => link.id === id) ?? { id, machines: new Map() });
-    this.versions = new Versions({ node, machines, kept, directory, others });
+    this.versions = new Versions({ node, machines, records, directory, others });
     for (const [id, address] of directory.members) if (id !== host.header.id) this.links.push(this.#link(id, address));
     this.count();
   }
@@ -199,14 +199,14 @@ export class Peers {
     const disk = hexOf(request.disk, ID_BYTES, 'disk');
     // R11: refuse a second process with the same id, because two learners would be counted as one. The first counts as
     // running only if it has sent a message recently.
-    const isHeard = link.inbound > 0 && (link.member.heardMsAgo ?? Infinity) < HEARD_MS;
+    const isAlive = link.inbound > 0 && (link.member.heardMsAgo ?? Infinity) < ALIVE_MS;
     // If two are running, always accept the one at the listed address (`link.disk`), whichever connected first.
-    if (isHeard && link.saidDisk !== undefined && link.saidDisk !== disk && link.disk !== disk)
+    if (isAlive && link.inboundDisk !== undefined && link.inboundDisk !== disk && link.disk !== disk)
       throw new SynodError(
         'FAILED_PRECONDITION',
-        `learner ${hello.id} runs already, with disk ${link.saidDisk}, and this is disk ${disk}: two processes have the same --id`,
+        `learner ${hello.id} runs already, with disk ${link.inboundDisk}, and this is disk ${disk}: two processes have the same --id`,
       );
-    link.saidDisk = disk;
+    link.inboundDisk = disk;
     return link;
   }
 
@@ -217,9 +217,9 @@ export class Peers {
     };
   }
 
-  #onIntroduction(link: PeerLink, said: Pick<CompareRequest, 'disk' | 'machines'>): void {
-    const disk = hexOf(said.disk, ID_BYTES, 'disk');
-    link.machines = new Map(said.machines.map(({ name, version }) => [name, version]));
+  #onIntroduction(link: PeerLink, message: Pick<CompareRequest, 'disk' | 'machines'>): void {
+    const disk = hexOf(message.disk, ID_BYTES, 'disk');
+    link.machines = new Map(message.machines.map(({ name, version }) => [name, version]));
     // R11: a new disk means a new state, so any digest mismatch with the learner's old state is over.
     const before = link.disk;
     link.disk = disk;
@@ -238,7 +238,7 @@ export class Peers {
         digests: [],
         learned: [],
       }),
-      frame: (told) => ({ hello: undefined, disk: NOTHING, machines: [], ...join(told) }),
+      frame: (messages) => ({ hello: undefined, disk: NOTHING, machines: [], ...join(messages) }),
       bytesOf: sizeOf,
       queueBytesMax: QUEUE_BYTES,
       read: (response) => response,
@@ -252,7 +252,7 @@ export class Peers {
       onFrame: (response) => {
         try {
           if (response.welcome !== undefined) this.#onIntroduction(link, response);
-          comparison.hear(id, response);
+          comparison.receive(id, response);
         } catch (error) {
           if (!(error instanceof SynodError) || error.code !== 'INVALID_ARGUMENT') throw error;
           log.error({ learner: id, error: error.message }, 'a message of another learner is invalid and is dropped');
@@ -264,7 +264,7 @@ export class Peers {
       member,
       stream,
       disk: undefined,
-      saidDisk: undefined,
+      inboundDisk: undefined,
       machines: new Map(),
       inbound: 0,
     };
@@ -277,8 +277,8 @@ function end({ member, stream }: PeerLink): void {
   member.close();
 }
 
-function join(said: readonly Comparisons[]): Pick<CompareRequest, 'digests' | 'learned'> {
-  return { digests: said.flatMap((s) => s.digests), learned: said.flatMap((s) => s.learned) };
+function join(messages: readonly Comparisons[]): Pick<CompareRequest, 'digests' | 'learned'> {
+  return { digests: messages.flatMap((s) => s.digests), learned: messages.flatMap((s) => s.learned) };
 }
 
 function sizeOf({ digests, learned }: Comparisons): number {

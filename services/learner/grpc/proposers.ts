@@ -57,7 +57,7 @@ export class ProposerLinks implements Proposers {
   readonly #refusals = new WeakMap<Member, { readonly count: number; readonly why: string }>();
   #isRefused = false;
   #at = 0;
-  #looks = 0;
+  #checks = 0;
   #misses = 0;
 
   constructor(directory: ListedDirectory, ports: MemberPorts) {
@@ -143,9 +143,9 @@ export class ProposerLinks implements Proposers {
    * Maintains the connections to the proposers, and logs a warning if there is none, because etcd clients would see
    * only timeouts. Call this once a second.
    */
-  look(): void {
+  maintain(): void {
     const { log } = this.#ports;
-    const isDue = ++this.#looks % ASK_EVERY === 0;
+    const isDue = ++this.#checks % ASK_EVERY === 0;
     if (isDue || this.#misses > 0)
       for (const proposer of this.#proposers) if (proposer.connection.isUp) void this.#check(proposer);
     // Restart stuck connection attempts. One to a proposer's old address may hang for minutes, while the restarted
@@ -156,7 +156,7 @@ export class ProposerLinks implements Proposers {
     if (this.#isConnected) {
       if (this.#misses >= MISSES_MAX) log.info({}, 'a proposer can be reached again');
       this.#misses = 0;
-      this.#tellRefusals();
+      this.#logRefusals();
       return;
     }
     if (++this.#misses === MISSES_MAX)
@@ -178,7 +178,7 @@ export class ProposerLinks implements Proposers {
    * Logs when all connected proposers start or stop refusing this learner. Commands are still sent, so that their
    * errors give the reason.
    */
-  #tellRefusals(): void {
+  #logRefusals(): void {
     const { log } = this.#ports;
     const refusals = this.#connected.map((proposer) => ({
       address: proposer.address,

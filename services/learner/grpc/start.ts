@@ -36,7 +36,7 @@ import { Data } from './data.ts';
 import type { DataPorts } from './data.ts';
 import type { VirtualTime } from '../etcd/grpc/server.ts';
 import { Stores } from '../etcd/grpc/stores.ts';
-import { keepDivergences, restoreDivergences } from './divergences.ts';
+import { saveDivergences, restoreDivergences } from './divergences.ts';
 import { ProposerLinks } from './proposers.ts';
 import { forgetLearner } from './forgetting.ts';
 import { Machines } from '../serve/machines.ts';
@@ -164,7 +164,7 @@ class LearnerProcess implements RunningLearner {
     const { clock, log, memory, scheduler, timing } = host;
     const resources = { clock, log, memory, scheduler, timing, wallMs: Date.now };
     this.#machines = new Machines(machines, this.#node, this.#peers.versions, resources, () =>
-      this.#readiness.deafness(),
+      this.#readiness.whyNoQuorum(),
     );
     this.#subscriptions = new Subscriptions(this.#node, host);
     this.#backup = new ReportedBackup(host.clock, () => replica.view(STORES_LOG, readFacts));
@@ -187,7 +187,7 @@ class LearnerProcess implements RunningLearner {
       node: this.#node,
       others: () => this.#peers.connected(),
       versionOf: (machine) => this.#peers.versions.versionOf(machine),
-      deafness: () => this.#readiness.deafness(),
+      whyNoQuorum: () => this.#readiness.whyNoQuorum(),
       virtualTime: ports.virtualTime,
     });
     this.#counts = this.#makeCounts();
@@ -236,12 +236,12 @@ class LearnerProcess implements RunningLearner {
       this.#reconfigure(newest);
     });
     host.every(host.timing.tickMs, () => {
-      this.#keepHouse();
+      this.#tick();
     });
     host.every(2 * host.timing.tickMs, () => {
       // No known acceptor responds, so all may have been replaced. Ask the other learners for a newer configuration.
       if (this.#node.acceptors.answering === 0)
-        void hearsay.ask(this.#peers.others() ?? [], (told) => this.#isNewer(told));
+        void hearsay.ask(this.#peers.others() ?? [], (received) => this.#isNewer(received));
     });
     host.checkOwnAddress('learner', () => this.#peers.ownAddress);
     if (this.replica.logCount > 0 && (host.later ?? this.replica.known.roster()) === undefined)
@@ -259,7 +259,7 @@ class LearnerProcess implements RunningLearner {
         this.#node.silence();
         this.#acceptors.close();
         this.#peers.versions.keep();
-        keepDivergences(this.#node, this.#data.disputed);
+        saveDivergences(this.#node, this.#data.disputed);
         this.#peers.close();
         this.#proposers.close();
         // Finish applying, unless the disk is full. The next start learns again whatever is not applied and saved in
@@ -270,14 +270,14 @@ class LearnerProcess implements RunningLearner {
     await this.#data.close();
   }
 
-  #keepHouse(): void {
+  #tick(): void {
     this.#peers.versions.keep();
-    keepDivergences(this.#node, this.#data.disputed);
-    this.#readiness.look();
-    this.#proposers.look();
-    this.#data.lookAtSpace();
-    const hears = this.#readiness.hears();
-    this.#subscriptions.look(hears === true ? undefined : hears);
+    saveDivergences(this.#node, this.#data.disputed);
+    this.#readiness.refresh();
+    this.#proposers.maintain();
+    this.#data.checkSpace();
+    const quorum = this.#readiness.checkQuorum();
+    this.#subscriptions.checkWaiting(quorum === true ? undefined : quorum);
     this.#node.acceptors.probe();
   }
 
@@ -356,8 +356,8 @@ class LearnerProcess implements RunningLearner {
     this.#stores.onMembers();
   }
 
-  #isNewer(told: Configuration): boolean {
-    return isNewer(told, this.#host.later);
+  #isNewer(received: Configuration): boolean {
+    return isNewer(received, this.#host.later);
   }
 
   #makeAcceptors(): AcceptorStreams {
@@ -365,7 +365,7 @@ class LearnerProcess implements RunningLearner {
     const listed = this.#config.acceptors;
     const addresses = later === undefined ? listed : addressesOf(later, listed);
     return new AcceptorStreams(addresses, headerIn(header, later), this.#host, {
-      isNewer: (told) => this.#isNewer(told),
+      isNewer: (received) => this.#isNewer(received),
       onConfiguration: (newest) => {
         this.#reconfigure(newest);
       },
@@ -444,7 +444,7 @@ class LearnerProcess implements RunningLearner {
         fillGap: (log, from, to) => {
           this.#proposers.fillGap(log, from, to);
         },
-        lateBecause: () => this.#readiness.deafness() ?? this.#data.lateBecause,
+        lateBecause: () => this.#readiness.whyNoQuorum() ?? this.#data.lateBecause,
         note: (note) => {
           this.#counts.note(note);
           this.#stores.note(note);

@@ -21,7 +21,7 @@ import type { LoadedMachines } from '../../../shared/host/own-machines.ts';
 import type { Stores } from '../etcd/grpc/stores.ts';
 import type { Peers } from './peers.ts';
 import type { ProposerLinks } from './proposers.ts';
-import { reused } from '../reused.ts';
+import { cachedWhileBehind } from '../reused.ts';
 import type { Subscriptions } from '../serve/subscriptions.ts';
 
 export interface StatusOptions extends LoadedMachines {
@@ -80,7 +80,7 @@ export class StatusPages {
         return node.machine.behind + node.followed.stoppedCount;
       },
     };
-    this.#missing = reused(findMissing, logs, host.clock);
+    this.#missing = cachedWhileBehind(findMissing, logs, host.clock);
   }
 
   status(): Omit<LearnerServiceStatusResponse, 'backupExpected'> {

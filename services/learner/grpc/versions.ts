@@ -20,7 +20,7 @@ const IN_USE = 0;
 /** One row of the file. Version 0 means that the learner lacked the machine. */
 type Row = readonly [learner: number, machine: string, version: number];
 
-export class KeptVersions implements VersionRecords {
+export class SavedVersions implements VersionRecords {
   readonly #list: PersistentList<Row>;
   /** The rows of `#list`, indexed by learner and machine. */
   readonly #versions = new Map<number, Map<string, number>>();
@@ -29,8 +29,8 @@ export class KeptVersions implements VersionRecords {
    * The caller must hold the directory's lock. A missing or corrupt file counts as empty. Without a directory, nothing
    * is persisted.
    */
-  constructor(folder: string | undefined, log: Log) {
-    this.#list = new PersistentList(folder, { file: FILE, what: 'the versions of other learners', isRow }, log);
+  constructor(directory: string | undefined, log: Log) {
+    this.#list = new PersistentList(directory, { file: FILE, what: 'the versions of other learners', isRow }, log);
     for (const [learner, machine, version] of this.#list.rows) this.#set(learner, machine, version);
   }
 

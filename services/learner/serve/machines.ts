@@ -9,7 +9,7 @@ import { decodeJson, encodeJson, parseObject } from '../../../shared/machine/jso
 import { requestTag, reusedIdError } from '../../../shared/machine/requests.ts';
 import { endsEmpty, retention } from '../../../shared/machine/retention.ts';
 import type { RetentionCommand, RetentionList } from '../../../shared/machine/retention.ts';
-import { bytesOfMachine } from '../../../shared/machine/state-machine.ts';
+import { copyMachineBytes } from '../../../shared/machine/state-machine.ts';
 import type { StateMachine } from '../../../shared/machine/state-machine.ts';
 import { isStoreLog, stores } from '../../../shared/machine/stores.ts';
 import type { StoresCommand, StoresList } from '../../../shared/machine/stores.ts';
@@ -57,7 +57,7 @@ export class Machines {
   readonly #resources: MachineResources;
   readonly #others: Others;
   /** Returns a message if this learner cannot learn for lack of a quorum of acceptors. */
-  readonly #deafness: () => string | undefined;
+  readonly #whyNoQuorum: () => string | undefined;
   /**
    * The logs that have passed a linearizable barrier since this process started. Only then are local queries allowed,
    * so that a restart cannot make responses go back in time.
@@ -69,9 +69,9 @@ export class Machines {
     node: LearnerNode,
     others: Others,
     resources: MachineResources,
-    deafness: () => string | undefined = () => undefined,
+    whyNoQuorum: () => string | undefined = () => undefined,
   ) {
-    this.#deafness = deafness;
+    this.#whyNoQuorum = whyNoQuorum;
     this.#resources = resources;
     this.#machines = machines;
     this.#node = node;
@@ -96,8 +96,8 @@ export class Machines {
     const isOfOperators = machine === retention || machine === stores;
     if (!isOfOperators) requireRoom(this.#node, log);
     // Refuse without a quorum of acceptors: the command could take effect, but this learner would not learn its result.
-    const deafness = isOfOperators ? undefined : this.#deafness();
-    if (deafness !== undefined) throw new SynodError('UNAVAILABLE', deafness);
+    const whyNoQuorum = isOfOperators ? undefined : this.#whyNoQuorum();
+    if (whyNoQuorum !== undefined) throw new SynodError('UNAVAILABLE', whyNoQuorum);
     let checked: Uint8Array;
     try {
       checked = this.#check(machine, request);
@@ -161,7 +161,7 @@ export class Machines {
     this.#current.add(log);
     return scheduled(this.#resources, call, () => {
       followed.requireUnstopped(log);
-      const answer = ofMachine(request.machine, () => replica.ask(log, request.question));
+      const answer = runMachine(request.machine, () => replica.ask(log, request.question));
       if (answer.length > RESULT_BYTES_MAX)
         throw new SynodError(
           'FAILED_PRECONDITION',
@@ -174,7 +174,7 @@ export class Machines {
   #check(machine: StateMachine, { machine: name, command }: ExecuteRequest): Uint8Array {
     // Pass a copy, because the request is a view into a buffer that also holds other clients' requests.
     const check = (): unknown => machine.check(copyOf(command), this.#others.versionOf(name));
-    return ofMachine(name, () => bytesOfMachine(check(), 'the command that `check` returned'));
+    return runMachine(name, () => copyMachineBytes(check(), 'the command that `check` returned'));
   }
 
   /** Returns the response to an earlier attempt of this request, if one has taken effect. */
@@ -338,7 +338,7 @@ async function checkRetention(
  * so a refusal is recognized by its `code`. Anything else is a bug in the module, which all learners share, so it is
  * reported as not worth retrying.
  */
-function ofMachine<T>(name: string, run: () => T): T {
+function runMachine<T>(name: string, run: () => T): T {
   try {
     return run();
   } catch (error) {

@@ -86,7 +86,7 @@ export class Subscriptions {
    * Fails the subscriptions that this learner cannot serve, so that their clients try another. `whyNoQuorum` is set
    * while it lacks a quorum of acceptors. Call this periodically.
    */
-  look(whyDeaf: string | undefined): void {
+  checkWaiting(whyNoQuorum: string | undefined): void {
     const { missing } = this.#node;
     const waiting = [...this.#all].filter(({ state }) => state === 'entries');
     const before = this.#missing;
@@ -95,9 +95,12 @@ export class Subscriptions {
     for (const subscriber of waiting) {
       const { log, stream } = subscriber;
       if (subscriber.needsStartCheck) this.#checkStart(subscriber);
-      if (whyDeaf !== undefined && stream.metadata('hasleader') === 'true')
+      if (whyNoQuorum !== undefined && stream.metadata('hasleader') === 'true')
         stream.fail(
-          new SynodError('UNAVAILABLE', `this learner hears too few acceptors: ${whyDeaf}. Subscribe at another one`),
+          new SynodError(
+            'UNAVAILABLE',
+            `this learner hears too few acceptors: ${whyNoQuorum}. Subscribe at another one`,
+          ),
         );
       else if (before.has(log) && this.#missing.has(log)) stream.fail(lackingError(log, this.#node));
       else if (lacksEndedLogs && !subscriber.isLogAlive) this.#askWhetherEnded(subscriber);

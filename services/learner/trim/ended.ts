@@ -19,7 +19,7 @@ interface Node {
 }
 
 /** Maximum number of ended logs of which the acceptors are notified in one tick. */
-const TOLD_AT_ONCE = 1_000;
+const NOTICES_PER_TICK = 1_000;
 /** A bit set that contains every acceptor. */
 const ALL = -1;
 
@@ -56,7 +56,7 @@ export class EndedLogs {
     replica.end(log);
     this.#node.onEnded(log);
     this.#open.set(log, 0);
-    this.#tell(log, 0);
+    this.#notify(log, 0);
   }
 
   /**
@@ -79,7 +79,7 @@ export class EndedLogs {
     if (by === undefined) return;
     this.#open.set(log, by | (1 << acceptor));
     this.#settle(log);
-    for (const look of this.#waiting) look();
+    for (const check of this.#waiting) check();
   }
 
   /**
@@ -87,12 +87,12 @@ export class EndedLogs {
    * may be lost. Call this about once a second.
    */
   tick(): void {
-    for (const [log, by] of [...this.#open].slice(0, TOLD_AT_ONCE)) {
+    for (const [log, by] of [...this.#open].slice(0, NOTICES_PER_TICK)) {
       this.#settle(log);
       if (!this.#open.delete(log)) continue;
       // Reinsert the log at the end of the map, so that the next tick starts with other logs.
       this.#open.set(log, by);
-      this.#tell(log, by);
+      this.#notify(log, by);
     }
   }
 
@@ -107,15 +107,15 @@ export class EndedLogs {
     };
     if (isOver()) return Promise.resolve();
     return new Promise((resolve, reject) => {
-      const look = (): void => {
+      const check = (): void => {
         if (!isOver()) return;
         cancel();
-        this.#waiting.delete(look);
+        this.#waiting.delete(check);
         resolve();
       };
-      this.#waiting.add(look);
+      this.#waiting.add(check);
       const cancel = this.#clock.after(timeoutMs, () => {
-        this.#waiting.delete(look);
+        this.#waiting.delete(check);
         reject(
           new SynodError(
             'DEADLINE_EXCEEDED',
@@ -127,7 +127,7 @@ export class EndedLogs {
     });
   }
 
-  #tell(log: string, by: number): void {
+  #notify(log: string, by: number): void {
     for (const { position } of this.#node.acceptors.all) if ((by & (1 << position)) === 0) this.#send(position, log);
   }
 

@@ -11,7 +11,7 @@ import type { FollowedLogs } from '../followed-logs.ts';
  * Maximum number of reports sent at once to a newly connected acceptor. Sending those of 100,000 logs together would
  * block both processes.
  */
-const TOLD_AT_ONCE = 2_000;
+const REPORTS_AT_ONCE = 2_000;
 
 interface Node {
   readonly replica: Replica;
@@ -24,7 +24,7 @@ export class HeldReports {
   readonly #node: Node;
   readonly #changed = new Set<string>();
   /** For each newly connected acceptor, by position: an iterator over the reports that it has yet to receive. */
-  readonly #untold = new Map<number, Iterator<readonly [log: string, held: number], void>>();
+  readonly #unsent = new Map<number, Iterator<readonly [log: string, held: number], void>>();
 
   constructor(node: Node) {
     this.#node = node;
@@ -36,9 +36,9 @@ export class HeldReports {
   }
 
   /** Reports all logs to an acceptor that has just connected. */
-  tellAll(acceptor: number): void {
-    this.#untold.set(acceptor, this.#all());
-    this.#tellMore(acceptor);
+  reportAll(acceptor: number): void {
+    this.#unsent.set(acceptor, this.#all());
+    this.#reportMore(acceptor);
   }
 
   /**
@@ -51,12 +51,12 @@ export class HeldReports {
     for (const { log, held } of this.#node.replica.logs()) if (held > 0) yield [log, held];
   }
 
-  #tellMore(acceptor: number): void {
-    const untold = this.#untold.get(acceptor);
-    for (let count = 0; count < TOLD_AT_ONCE; count++) {
-      const next = untold?.next().value;
-      if (next === undefined) return void this.#untold.delete(acceptor);
-      this.#tell(acceptor, ...next);
+  #reportMore(acceptor: number): void {
+    const unsent = this.#unsent.get(acceptor);
+    for (let count = 0; count < REPORTS_AT_ONCE; count++) {
+      const next = unsent?.next().value;
+      if (next === undefined) return void this.#unsent.delete(acceptor);
+      this.#report(acceptor, ...next);
     }
   }
 
@@ -64,14 +64,14 @@ export class HeldReports {
   tick(): boolean {
     for (const log of this.#changed) {
       const held = this.#node.replica.progress(log)?.held ?? 0;
-      for (const { position } of this.#node.acceptors.all) this.#tell(position, log, held);
+      for (const { position } of this.#node.acceptors.all) this.#report(position, log, held);
     }
     this.#changed.clear();
-    for (const acceptor of this.#untold.keys()) this.#tellMore(acceptor);
-    return this.#untold.size > 0;
+    for (const acceptor of this.#unsent.keys()) this.#reportMore(acceptor);
+    return this.#unsent.size > 0;
   }
 
-  #tell(acceptor: number, log: string, held: number): void {
+  #report(acceptor: number, log: string, held: number): void {
     const report = { kind: 'held', log, held, agreed: this.#node.agreement.agreed(log, held) } as const;
     this.#node.acceptors.send(
       acceptor,

@@ -6,7 +6,7 @@ import { isProbeLog } from '../../../shared/base/limits.ts';
 import type { Scheduler, Steps } from '../../../shared/base/scheduler.ts';
 import { decodeJson, encodeJson } from '../../../shared/machine/json.ts';
 import { RETENTION_LOG } from '../../../shared/machine/machines.ts';
-import { changeOf, endedBy, hasLimits } from '../../../shared/machine/retention.ts';
+import { parsePolicyChange, endedBy, hasLimits } from '../../../shared/machine/retention.ts';
 import type { Retention as Limits, RetentionList } from '../../../shared/machine/retention.ts';
 import type { Replica } from '../../../shared/replica/replica.ts';
 import type { Barrier } from '../barrier.ts';
@@ -59,7 +59,7 @@ export class Retention {
 
   /** Updates the cached policies, and drops an ended log, after a command of the retention log was applied. */
   onCommand(command: Uint8Array, result: Uint8Array): void {
-    const { log, kept } = changeOf(command, result);
+    const { log, kept } = parsePolicyChange(command, result);
     if (kept.ended === true) this.#limits?.delete(log);
     else this.#limits?.set(log, kept);
     const ended = endedBy(command);
@@ -84,14 +84,14 @@ export class Retention {
     for (const [at, { log, bytes }] of logs.entries()) {
       const share = left / (logs.length - at);
       if (replica.hasMachine(log))
-        this.#keepAtOnce(log, { below: 0, slots: copyLimits.nearSlots, bytes: share }, needed.get(log));
+        this.#retainAtOnce(log, { below: 0, slots: copyLimits.nearSlots, bytes: share }, needed.get(log));
       left -= Math.min(bytes, share);
     }
   }
 
   /** Drops all entries of a state machine's log, except those that this learner or a running copy still needs. */
   dropAll(log: string): void {
-    this.#keepAtOnce(log, { below: Infinity }, this.#node.copies.needed().get(log));
+    this.#retainAtOnce(log, { below: Infinity }, this.#node.copies.needed().get(log));
   }
 
   /**
@@ -107,18 +107,18 @@ export class Retention {
    * Drops entries of a state machine's log without yielding. Its session table loads quickly, because only learners
    * have sessions there.
    */
-  #keepAtOnce(log: string, limits: Limits, upTo?: number): void {
-    for (const _pause of this.#keep(log, limits, upTo));
+  #retainAtOnce(log: string, limits: Limits, upTo?: number): void {
+    for (const _pause of this.#retain(log, limits, upTo));
   }
 
-  *#keep(log: string, limits: Limits, upTo?: number): Steps<void> {
+  *#retain(log: string, limits: Limits, upTo?: number): Steps<void> {
     const { replica } = this.#node;
-    if (replica.keep(log, limits, upTo) || replica.unsavedBytes >= UNSAVED_BYTES) return;
+    if (replica.retain(log, limits, upTo) || replica.unsavedBytes >= UNSAVED_BYTES) return;
     for (const _pause of replica.load(log)) {
       yield;
       if (this.#node.isStopping) return;
     }
-    replica.keep(log, limits, upTo);
+    replica.retain(log, limits, upTo);
   }
 
   async #dropByLimits(): Promise<void> {
@@ -132,7 +132,7 @@ export class Retention {
       if (has !== undefined && has.first < below) certain.push([log, { below }]);
       if (has !== undefined && (has.next - has.first > slots || has.bytes > bytes)) ends.set(log, has.next);
     }
-    await this.#inBackground(certain, ([log, limits]) => this.#keep(log, limits));
+    await this.#inBackground(certain, ([log, limits]) => this.#retain(log, limits));
     if (ends.size === 0) return;
     // A command that is not applied here yet may have lifted a limit. So catch up on the retention log first, and then
     // drop only entries that existed before that.
@@ -141,7 +141,9 @@ export class Retention {
       () => false,
     );
     if (isCurrent)
-      await this.#inBackground(ends, ([log, end]) => this.#keep(log, this.#readLimits().get(log) ?? { below: 0 }, end));
+      await this.#inBackground(ends, ([log, end]) =>
+        this.#retain(log, this.#readLimits().get(log) ?? { below: 0 }, end),
+      );
   }
 
   #inBackground<T>(items: Iterable<T>, work: (item: T) => Steps<void>): Promise<void> {

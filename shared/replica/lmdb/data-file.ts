@@ -33,9 +33,9 @@ export class DataFile {
   #readers = 0;
   #onUnread: (() => void) | undefined;
 
-  constructor(folder: string, options: RootDatabaseOptions = {}) {
+  constructor(directory: string, options: RootDatabaseOptions = {}) {
     this.db = open<Uint8Array, Uint8Array>({
-      path: folder,
+      path: directory,
       overlappingSync: false,
       ...options,
       ...FREE_PAGE_OPTIONS,
@@ -93,7 +93,7 @@ export class DataFile {
 /**
  * Returns the real cause of a failed commit, which lmdb-js attaches to its error as the rejected promise `commitError`.
  */
-export function reasonOf(error: unknown): Promise<unknown> {
+export function unwrapCommitError(error: unknown): Promise<unknown> {
   const { commitError } = error as { readonly commitError?: Promise<never> };
   return commitError === undefined ? Promise.resolve(error) : commitError.catch((reason: unknown) => reason);
 }

@@ -18,14 +18,14 @@ import { ReplicaDamage } from '../damage.ts';
 import { WriteFailure } from '../disk.ts';
 import type { Change, DiskSnapshot, FileUse, RowDisk, Space } from '../disk.ts';
 import { keys } from '../keys.ts';
-import { DataFile, reasonOf } from './data-file.ts';
+import { DataFile, unwrapCommitError } from './data-file.ts';
 import { checkLmdbFiles } from './files.ts';
 import { fillLockFile, lockFileBytes } from './lock-file.ts';
 import { checkKeyOrder, markMisplacedKey } from './misplaced.ts';
 import { removeDraft, Shrinking, STEP_BYTES } from './shrinking.ts';
 
 export interface LmdbDiskOptions {
-  readonly folder: string;
+  readonly directory: string;
   readonly isReadOnly?: boolean;
   /**
    * Rolls a file with an unsynced head (`hasEarlyHead`) back to its last synced transaction. Close the disk without
@@ -80,24 +80,24 @@ export class LmdbDisk implements RowDisk {
 
   constructor(options: LmdbDiskOptions) {
     this.#options = options;
-    const { folder, isReadOnly = false, rollsBack = false } = options;
+    const { directory, isReadOnly = false, rollsBack = false } = options;
     // Check for space first. LMDB maps its files into memory, and touching a page that the disk has no room for kills
     // the process without a message.
-    if (!isReadOnly && lockFileBytes(folder) === 0 && (this.#freeBytes < TRANSACTION_BYTES || !this.#hasFreeFiles))
-      throw new SynodError('RESOURCE_EXHAUSTED', `the learner's replica cannot be opened: ${fullText(folder)}`);
+    if (!isReadOnly && lockFileBytes(directory) === 0 && (this.#freeBytes < TRANSACTION_BYTES || !this.#hasFreeFiles))
+      throw new SynodError('RESOURCE_EXHAUSTED', `the learner's replica cannot be opened: ${fullText(directory)}`);
     try {
-      checkLmdbFiles(folder, isReadOnly);
-      if (!isReadOnly) removeDraft(folder);
-      if (!isReadOnly) fillLockFile(folder);
+      checkLmdbFiles(directory, isReadOnly);
+      if (!isReadOnly) removeDraft(directory);
+      if (!isReadOnly) fillLockFile(directory);
       // To find the last synced transaction behind an unsynced head, LMDB must run in the mode that wrote the head.
       const sync = { overlappingSync: rollsBack, safeRestore: rollsBack };
-      this.#live = new DataFile(folder, { readOnly: isReadOnly, ...sync });
+      this.#live = new DataFile(directory, { readOnly: isReadOnly, ...sync });
     } catch (error) {
       if (error instanceof SynodError) throw error;
-      const why = diskErrorText(error, folder);
+      const why = diskErrorText(error, directory);
       // A disk or permission error does not mean that the replica is corrupt, so it is not reported as DATA_LOSS.
       const code = why === messageOf(error) && diskErrorCode(error) === '' ? 'DATA_LOSS' : 'FAILED_PRECONDITION';
-      throw new SynodError(code, `the learner's replica in ${folder} cannot be opened: ${why}`, 'none', error);
+      throw new SynodError(code, `the learner's replica in ${directory} cannot be opened: ${why}`, 'none', error);
     }
   }
 
@@ -183,27 +183,27 @@ export class LmdbDisk implements RowDisk {
    */
   #readError(error: unknown): unknown {
     const isOfLmdb = typeof (error as { readonly code?: unknown } | undefined)?.code === 'number';
-    return isOfLmdb ? new ReplicaDamage(this.#options.folder, messageOf(error), error) : error;
+    return isOfLmdb ? new ReplicaDamage(this.#options.directory, messageOf(error), error) : error;
   }
 
   #throwMisplaced(): never {
-    if (this.#options.isReadOnly !== true) markMisplacedKey(this.#options.folder);
-    throw new ReplicaDamage(this.#options.folder, 'a key in data.mdb is out of order');
+    if (this.#options.isReadOnly !== true) markMisplacedKey(this.#options.directory);
+    throw new ReplicaDamage(this.#options.directory, 'a key in data.mdb is out of order');
   }
 
   // ── writing ────────────────────────────────────────────────────────────────────────────────────────────────────────
 
   async commit(changes: readonly Change[]): Promise<void> {
-    const { folder, isReadOnly, onFull } = this.#options;
-    if (isReadOnly === true) throw new WriteFailure(`${folder} is open only for reading`);
+    const { directory, isReadOnly, onFull } = this.#options;
+    if (isReadOnly === true) throw new WriteFailure(`${directory} is open only for reading`);
     if (changes.length === 0) return;
     // An overlong key cannot have been written, so it must have been read from a corrupt page.
     if (changes.some(({ key }) => key.length > LMDB_KEY_BYTES_MAX))
-      throw new ReplicaDamage(folder, 'a key is longer than LMDB allows');
+      throw new ReplicaDamage(directory, 'a key is longer than LMDB allows');
     const bytes = changes.reduce((sum, { key, value }) => sum + key.length + (value?.length ?? 0), 0);
     if (!this.#hasSpaceFor(bytes)) {
-      if (onFull === undefined) throw new WriteFailure(fullText(folder));
-      onFull(fullText(folder));
+      if (onFull === undefined) throw new WriteFailure(fullText(directory));
+      onFull(fullText(directory));
       while (!this.#hasSpaceFor(bytes)) await sleep(WAIT_MS);
       onFull(undefined);
     }
@@ -227,7 +227,7 @@ export class LmdbDisk implements RowDisk {
   }
 
   async #write(changes: readonly Change[], damageCodes: readonly number[]): Promise<void> {
-    const { folder } = this.#options;
+    const { directory } = this.#options;
     const written = this.#live.write(changes).then(() => this.#shrinking?.add(changes));
     this.#writing = written.catch(() => undefined).then(() => (this.#writing = undefined));
     try {
@@ -235,11 +235,11 @@ export class LmdbDisk implements RowDisk {
       this.#hasWritten = true;
     } catch (error) {
       // A write can be the first to reveal corruption, because reads never touch LMDB's list of free pages.
-      const reason = await reasonOf(error);
+      const reason = await unwrapCommitError(error);
       const { code = 0 } = (reason ?? {}) as { readonly code?: number };
-      if (damageCodes.includes(code)) throw new ReplicaDamage(folder, messageOf(reason), error);
+      if (damageCodes.includes(code)) throw new ReplicaDamage(directory, messageOf(reason), error);
       const mayBeDamage = code === BAD_TXN || code === constants.errno.EFBIG;
-      throw new WriteFailure(diskErrorText(reason, folder) + (mayBeDamage ? DAMAGE_HINT : ''), { cause: error });
+      throw new WriteFailure(diskErrorText(reason, directory) + (mayBeDamage ? DAMAGE_HINT : ''), { cause: error });
     }
   }
 
@@ -247,7 +247,7 @@ export class LmdbDisk implements RowDisk {
 
   /** Free pages within the file count only half, because they may be too fragmented for a large value. */
   get space(): Space {
-    const { free, total } = spaceIn(this.#options.folder) ?? { free: Infinity, total: Infinity };
+    const { free, total } = spaceIn(this.#options.directory) ?? { free: Infinity, total: Infinity };
     const use = this.fileUse;
     // If the file has grown while a snapshot is open, its free pages are all pinned by that snapshot and cannot be
     // reused.
@@ -260,11 +260,11 @@ export class LmdbDisk implements RowDisk {
   }
 
   get #freeBytes(): number {
-    return spaceIn(this.#options.folder)?.free ?? Infinity;
+    return spaceIn(this.#options.directory)?.free ?? Infinity;
   }
 
   get #hasFreeFiles(): boolean {
-    return (spaceIn(this.#options.folder)?.files ?? Infinity) >= NEW_FILES;
+    return (spaceIn(this.#options.directory)?.files ?? Infinity) >= NEW_FILES;
   }
 
   #hasSpaceFor(bytes: number): boolean {
@@ -273,12 +273,12 @@ export class LmdbDisk implements RowDisk {
   }
 
   async shrink(pause: () => Promise<void>): Promise<void> {
-    const { folder, onReplaced } = this.#options;
+    const { directory, onReplaced } = this.#options;
     const old = this.#live;
     let shrinking: Shrinking;
     try {
       this.#requireSpaceToShrink();
-      shrinking = this.#shrinking = new Shrinking(folder);
+      shrinking = this.#shrinking = new Shrinking(directory);
       do {
         await pause();
         this.#requireSpaceToShrink();
@@ -291,7 +291,12 @@ export class LmdbDisk implements RowDisk {
     } catch (error) {
       await this.#endShrinking();
       if (error instanceof SynodError) throw error;
-      throw new SynodError('UNAVAILABLE', `data.mdb cannot be shrunk: ${diskErrorText(error, folder)}`, 'none', error);
+      throw new SynodError(
+        'UNAVAILABLE',
+        `data.mdb cannot be shrunk: ${diskErrorText(error, directory)}`,
+        'none',
+        error,
+      );
     }
     this.#replaced.add(old);
     this.#live = shrinking.file;
@@ -300,7 +305,7 @@ export class LmdbDisk implements RowDisk {
       onReplaced?.();
       shrinking.finish();
     } catch (error) {
-      const text = `the learner's replica could not be synced: ${diskErrorText(error, folder)}`;
+      const text = `the learner's replica could not be synced: ${diskErrorText(error, directory)}`;
       throw new SynodError('DATA_LOSS', text, 'unknown', error);
     }
     const closed = old.closeWhenUnread().then(() => this.#replaced.delete(old));
@@ -317,7 +322,7 @@ export class LmdbDisk implements RowDisk {
     const { left, reserve } = this.space;
     const wouldBeNearlyFull = left >= reserve && left - needed < reserve;
     if (this.#hasFreeFiles && this.#freeBytes >= needed + TRANSACTION_BYTES && !wouldBeNearlyFull) return;
-    const text = `the disk cannot spare ${needed} bytes for a copy of what is in use (${spaceText(this.#options.folder)})`;
+    const text = `the disk cannot spare ${needed} bytes for a copy of what is in use (${spaceText(this.#options.directory)})`;
     throw new SynodError('RESOURCE_EXHAUSTED', `data.mdb cannot be shrunk: ${text}`);
   }
 

@@ -43,12 +43,12 @@ const PAGE_BYTES_MAX = 65_536;
  * Throws DATA_LOSS, with advice, if the data file is truncated or not an LMDB file. Throws the system's error if LMDB
  * would fail to open its files. Changes nothing.
  */
-export function checkLmdbFiles(folder: string, isReadOnly: boolean): void {
-  if (!isThere(folder)) return;
+export function checkLmdbFiles(directory: string, isReadOnly: boolean): void {
+  if (!isThere(directory)) return;
   const open: number[] = [];
   const tryOpen = (name: string, mode: 'r' | 'r+'): number => {
-    const file = join(folder, name);
-    const fd = isThere(file) ? openSync(file, mode) : openSync(folder, 'r');
+    const file = join(directory, name);
+    const fd = isThere(file) ? openSync(file, mode) : openSync(directory, 'r');
     open.push(fd);
     return fd;
   };
@@ -63,31 +63,31 @@ export function checkLmdbFiles(folder: string, isReadOnly: boolean): void {
     }
     tryOpen('data.mdb', 'r');
     const data = tryOpen('data.mdb', isReadOnly ? 'r' : 'r+');
-    const damage = isThere(join(folder, 'data.mdb')) ? damageOf(data) : undefined;
-    if (damage !== undefined) throw new ReplicaDamage(folder, damage);
+    const damage = isThere(join(directory, 'data.mdb')) ? findDamage(data) : undefined;
+    if (damage !== undefined) throw new ReplicaDamage(directory, damage);
   } finally {
     for (const fd of open) closeSync(fd);
   }
 }
 
 /** Throws NOT_FOUND if the directory has no `data.mdb`, and FAILED_PRECONDITION if the file is inaccessible. */
-export function requireReplicaIn(folder: string): void {
+export function requireReplicaIn(directory: string): void {
   try {
-    accessSync(join(folder, 'data.mdb'), constants.R_OK);
+    accessSync(join(directory, 'data.mdb'), constants.R_OK);
   } catch (error) {
     const code = diskErrorCode(error);
     if (code === 'ENOENT' || code === 'ENOTDIR')
-      throw new SynodError('NOT_FOUND', `${folder} holds no learner's replica: there is no data.mdb in it`);
+      throw new SynodError('NOT_FOUND', `${directory} holds no learner's replica: there is no data.mdb in it`);
     const advice = code === 'EACCES' ? '. Run this as the owner of the folder' : '';
-    throw new SynodError('FAILED_PRECONDITION', `${folder} cannot be read: ${messageOf(error)}${advice}`);
+    throw new SynodError('FAILED_PRECONDITION', `${directory} cannot be read: ${messageOf(error)}${advice}`);
   }
 }
 
 /** Whether the newest meta page was written before its transaction was synced, as in files written by Synod 0.1.0. */
-export function hasEarlyHead(folder: string): boolean {
+export function hasEarlyHead(directory: string): boolean {
   let fd: number | undefined;
   try {
-    fd = openSync(join(folder, 'data.mdb'), 'r');
+    fd = openSync(join(directory, 'data.mdb'), 'r');
     const first = headAt(fd, 0);
     if (first === undefined) return false;
     const pageSize = first.readUInt32LE(AT.pageSize);
@@ -109,8 +109,8 @@ export function hasEarlyHead(folder: string): boolean {
  * pages will be reused, and after a downgrade LMDB could roll back to them. Call this once `hasEarlyHead` is false; the
  * next transaction syncs the change.
  */
-export function forgetSyncedHead(folder: string): void {
-  const fd = openSync(join(folder, 'data.mdb'), 'r+');
+export function forgetSyncedHead(directory: string): void {
+  const fd = openSync(join(directory, 'data.mdb'), 'r+');
   try {
     const pageSize = headAt(fd, 0)?.readUInt32LE(AT.pageSize);
     if (pageSize === undefined) return;
@@ -127,7 +127,7 @@ export function forgetSyncedHead(folder: string): void {
  * Describes what is wrong with the data file. Returns undefined if it looks intact, or is empty, which LMDB treats as
  * new.
  */
-function damageOf(fd: number): string | undefined {
+function findDamage(fd: number): string | undefined {
   const { size } = fstatSync(fd);
   if (size === 0 || endianness() !== 'LE') return undefined;
   const first = headAt(fd, 0);
@@ -136,7 +136,7 @@ function damageOf(fd: number): string | undefined {
   // LMDB starts from the newest meta page whose transaction is known to be synced, so the file need only be long enough
   // for one of them.
   const heads = [first, headAt(fd, pageSize / 2), headAt(fd, pageSize)].filter((head) => head !== undefined);
-  const pages = heads.map(pagesOf).reduce((least, each) => (each < least ? each : least));
+  const pages = heads.map(minimumPages).reduce((least, each) => (each < least ? each : least));
   const bytes = pages * BigInt(pageSize);
   if (BigInt(size) >= bytes) return undefined;
   return `data.mdb was cut off: it has ${size} bytes, and at least ${bytes} belong to it`;
@@ -165,7 +165,7 @@ function headAt(fd: number, at: number): Buffer | undefined {
  * Returns a lower bound on the pages of a file with this meta page. Free pages are not counted, because LMDB does not
  * always write them.
  */
-function pagesOf(head: Buffer): bigint {
+function minimumPages(head: Buffer): bigint {
   let used = HEAD_PAGES;
   let last = 0n;
   for (const tree of AT.trees) {

@@ -1,6 +1,6 @@
 /** For tools that write a learner's replica outside of a learner. */
 import type { Replica } from '../replica.ts';
-import { reasonOf } from './data-file.ts';
+import { unwrapCommitError } from './data-file.ts';
 
 /** Runs `fill` on the replica and then closes it. Rejects if a commit fails. */
 export async function fillAndClose<T>(store: Replica, fill: (store: Replica) => Promise<T>): Promise<T> {
@@ -8,13 +8,13 @@ export async function fillAndClose<T>(store: Replica, fill: (store: Replica) => 
   // the commit or for `close` never settle. So race both against that rejection.
   const { promise: failed, reject: fail } = Promise.withResolvers<never>();
   failed.catch(() => undefined);
-  const hear = (error: unknown): void => {
-    void reasonOf(error).then(fail);
+  const onRejection = (error: unknown): void => {
+    void unwrapCommitError(error).then(fail);
   };
-  process.on('unhandledRejection', hear);
+  process.on('unhandledRejection', onRejection);
   try {
     return await Promise.race([failed, fill(store)]);
   } finally {
-    await Promise.race([failed, store.close()]).finally(() => process.off('unhandledRejection', hear));
+    await Promise.race([failed, store.close()]).finally(() => process.off('unhandledRejection', onRejection));
   }
 }

@@ -12,8 +12,8 @@ const BYTES = 8_272;
 const BLOCK_BYTES = 512;
 
 /** Returns the bytes allocated to the lock file on disk, or 0 if it is missing. */
-export function lockFileBytes(folder: string): number {
-  const file = join(folder, FILE);
+export function lockFileBytes(directory: string): number {
+  const file = join(directory, FILE);
   return existsSync(file) ? statSync(file).blocks * BLOCK_BYTES : 0;
 }
 
@@ -21,10 +21,10 @@ export function lockFileBytes(folder: string): number {
  * Runs `open`, and gives a lock file that it creates to the owner of `data.mdb`. LMDB creates the file even for a
  * reader, and a file owned by root would lock the learner out.
  */
-export function keepingOwner<T>(folder: string, open: () => T): T {
-  const file = join(folder, FILE);
+export function keepingOwner<T>(directory: string, open: () => T): T {
+  const file = join(directory, FILE);
   if (existsSync(file)) return open();
-  const owner = statSync(join(folder, 'data.mdb'));
+  const owner = statSync(join(directory, 'data.mdb'));
   try {
     return open();
   } finally {
@@ -36,9 +36,9 @@ export function keepingOwner<T>(folder: string, open: () => T): T {
  * Allocates all blocks of the lock file, if possible. Call this before LMDB opens it, because closing any descriptor of
  * a file drops the process's locks on that file.
  */
-export function fillLockFile(folder: string): void {
-  if (lockFileBytes(folder) >= BYTES) return;
-  const file = join(folder, FILE);
+export function fillLockFile(directory: string): void {
+  if (lockFileBytes(directory) >= BYTES) return;
+  const file = join(directory, FILE);
   try {
     const bytes = Buffer.alloc(BYTES);
     if (existsSync(file)) readFileSync(file).copy(bytes);

@@ -48,9 +48,9 @@ function checkKeysFrom(db: Database, start: Uint8Array | undefined): Uint8Array 
   return last === undefined || Buffer.compare(last, some.at(-1) ?? start ?? last) <= 0;
 }
 
-export function markMisplacedKey(folder: string): void {
+export function markMisplacedKey(directory: string): void {
   try {
-    writeFileSync(join(folder, MARK), '', { mode: 0o600 });
+    writeFileSync(join(directory, MARK), '', { mode: 0o600 });
   } catch {
     // The disk may be full. Ignore that, so that the caller reports the corruption instead.
   }
@@ -60,8 +60,8 @@ export function markMisplacedKey(folder: string): void {
  * Runs the check for at most `CHECK_MS_MAX`, or to its end if the directory has the marker file. Throws what `steps`
  * throws.
  */
-export function checkKeysAtStart(folder: string, steps: Iterable<void>): void {
-  const mark = join(folder, MARK);
+export function checkKeysAtStart(directory: string, steps: Iterable<void>): void {
+  const mark = join(directory, MARK);
   const until = existsSync(mark) ? Infinity : performance.now() + CHECK_MS_MAX;
   for (const _pause of steps) if (performance.now() >= until) return;
   // The whole file is intact, so remove any marker: the operator may have restored a good data.mdb.

@@ -22,8 +22,8 @@ export class OfflineDisk extends LmdbDisk {
    * With `scans`, the logs are found by reading the whole file. A range query would end at a corrupt key and miss the
    * logs after it.
    */
-  constructor(folder: string, scans: boolean) {
-    super({ folder, isReadOnly: true });
+  constructor(directory: string, scans: boolean) {
+    super({ directory, isReadOnly: true });
     const seal = sealerFor(this);
     this.hasChecksums = seal === undefined;
     this.#seal = seal ?? this.#seal;

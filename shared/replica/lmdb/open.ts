@@ -17,22 +17,22 @@ import { OfflineDisk } from './offline.ts';
 import { requireScannable, UNSCANNED } from './scannable.ts';
 
 export type LmdbReplicaOptions = Omit<ReplicaOptions, 'newHash'> &
-  Pick<LmdbDiskOptions, 'folder' | 'onFull' | 'onReplaced'>;
+  Pick<LmdbDiskOptions, 'directory' | 'onFull' | 'onReplaced'>;
 
 /**
  * Opens or creates a replica. The caller must hold the directory's lock. Fails like `Replica.open`, with DATA_LOSS if
  * LMDB cannot read its file, and with RESOURCE_EXHAUSTED if the disk is full.
  */
 export async function openReplica(options: LmdbReplicaOptions): Promise<Replica> {
-  const { folder } = options;
-  if (hasEarlyHead(folder)) await new LmdbDisk({ folder, rollsBack: true }).close();
+  const { directory } = options;
+  if (hasEarlyHead(directory)) await new LmdbDisk({ directory, rollsBack: true }).close();
   const disk = new LmdbDisk(options);
   try {
     await addChecksums(disk);
-    requireOwnNumbers(disk, folder);
-    checkKeysAtStart(folder, disk.checkKeys());
+    requireOwnNumbers(disk, directory);
+    checkKeysAtStart(directory, disk.checkKeys());
     const replica = await Replica.open(disk, { ...options, newHash: () => createHash('sha256') });
-    if (!hasEarlyHead(folder)) forgetSyncedHead(folder);
+    if (!hasEarlyHead(directory)) forgetSyncedHead(directory);
     return replica;
   } catch (error) {
     await disk.close();
@@ -44,10 +44,11 @@ export async function openReplica(options: LmdbReplicaOptions): Promise<Replica>
  * Throws unless the log numbers in the progress rows ascend strictly. If corruption gave a log the number of another,
  * discarding it would delete the other's rows. LMDB's lookups also miss keys that are out of order.
  */
-function requireOwnNumbers(disk: LmdbDisk, folder: string): void {
+function requireOwnNumbers(disk: LmdbDisk, directory: string): void {
   let last = 0;
   for (const { key } of disk.range(...keys.ofKind(KINDS.progress))) {
-    if (logInKey(key) <= last) throw new ReplicaDamage(folder, 'the numbers of its logs are repeated or out of order');
+    if (logInKey(key) <= last)
+      throw new ReplicaDamage(directory, 'the numbers of its logs are repeated or out of order');
     last = logInKey(key);
   }
 }
@@ -70,14 +71,14 @@ export function asLeftOut(log: string): string {
  * If the identity row is corrupt, the replica has `LOST_IDENTITY`. Fails with NOT_FOUND for a replica that was never
  * initialized, and otherwise like `openReplica`.
  */
-export async function readReplica(folder: string, without: readonly string[] = []): Promise<Replica> {
+export async function readReplica(directory: string, without: readonly string[] = []): Promise<Replica> {
   const skipsScan = without.includes(UNSCANNED);
-  const disk = keepingOwner(folder, () => new OfflineDisk(folder, !skipsScan));
+  const disk = keepingOwner(directory, () => new OfflineDisk(directory, !skipsScan));
   try {
-    if (!skipsScan) requireScannable(folder);
+    if (!skipsScan) requireScannable(directory);
     const identity = readIdentity(new RowView(disk, []));
     if (identity === undefined)
-      throw new SynodError('NOT_FOUND', `${folder} holds a learner's replica that was never begun`);
+      throw new SynodError('NOT_FOUND', `${directory} holds a learner's replica that was never begun`);
     const unnamed: string[] = [];
     const onUnnamed = (number: number): void => {
       unnamed.push(`#${number}`);
@@ -89,7 +90,7 @@ export async function readReplica(folder: string, without: readonly string[] = [
     if (flags.length > 0)
       throw new SynodError(
         'DATA_LOSS',
-        `the learner's replica in ${folder} has a log whose name cannot be read. It is missing, unless the learner has learned it again. Restore from another learner, or leave it out: ${flags.join(' ')}`,
+        `the learner's replica in ${directory} has a log whose name cannot be read. It is missing, unless the learner has learned it again. Restore from another learner, or leave it out: ${flags.join(' ')}`,
       );
     return replica;
   } catch (error) {

@@ -38,33 +38,36 @@ if (!isOutermost(first, false) || !isOutermost(last, true) || (first === undefin
  * Scans the file in a child process, because LMDB crashes on any corrupt page, even one of a log that the caller leaves
  * out. Throws DATA_LOSS if the scan fails, and UNAVAILABLE or RESOURCE_EXHAUSTED if the child could not run it.
  */
-export function requireScannable(folder: string, remedy = WITHOUT_SCAN): void {
-  const { status, signal, error, stderr } = spawnSync(process.execPath, [...scanFlags(), folder], {
+export function requireScannable(directory: string, remedy = WITHOUT_SCAN): void {
+  const { status, signal, error, stderr } = spawnSync(process.execPath, [...scanFlags(), directory], {
     stdio: ['ignore', 'ignore', 'pipe'],
   });
   if (status === 0) return;
   if (error === undefined && blamesMemory(stderr.toString()))
     throw new SynodError(
       'RESOURCE_EXHAUSTED',
-      `the process that scans the learner's replica in ${folder} ran out of memory. Check the free memory and its limits (ulimit -v); then try again`,
+      `the process that scans the learner's replica in ${directory} ran out of memory. Check the free memory and its limits (ulimit -v); then try again`,
     );
   if (status === NOT_LOADED)
     throw new SynodError(
       'UNAVAILABLE',
-      `the process that scans the learner's replica in ${folder} cannot load LMDB: ${stderr.toString().trim()}. Nothing was changed. Check the installation of Synod; then try again`,
+      `the process that scans the learner's replica in ${directory} cannot load LMDB: ${stderr.toString().trim()}. Nothing was changed. Check the installation of Synod; then try again`,
     );
   // LMDB causes neither a failed spawn nor these signals, so they are no evidence of damage. Ctrl-C reaches the child
   // too.
   if (error !== undefined || FROM_OUTSIDE.has(signal))
     throw new SynodError(
       'UNAVAILABLE',
-      `the process that scans the learner's replica in ${folder} ${error === undefined ? `was killed (${String(signal)})` : `could not start: ${error.message}`}. Nothing was changed. Unless you ended it, check the memory and the limit on processes; then try again`,
+      `the process that scans the learner's replica in ${directory} ${error === undefined ? `was killed (${String(signal)})` : `could not start: ${error.message}`}. Nothing was changed. Unless you ended it, check the memory and the limit on processes; then try again`,
     );
   const why =
     status === ENDED_EARLY
       ? 'a damaged page hides the rows behind it'
       : `the process that tried ended with ${signal ?? `code ${String(status)}`}`;
-  throw new SynodError('DATA_LOSS', `the learner's replica in ${folder} cannot be read as a whole: ${why}. ${remedy}`);
+  throw new SynodError(
+    'DATA_LOSS',
+    `the learner's replica in ${directory} cannot be read as a whole: ${why}. ${remedy}`,
+  );
 }
 
 /**

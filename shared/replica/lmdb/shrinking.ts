@@ -13,7 +13,7 @@ import { after } from '../../base/bytes.ts';
 import type { Row } from '../../machine/state-machine.ts';
 import { isThere, syncDirectory } from '../../process/files.ts';
 import type { Change } from '../disk.ts';
-import { DataFile, reasonOf } from './data-file.ts';
+import { DataFile, unwrapCommitError } from './data-file.ts';
 import { checkLmdbFiles } from './files.ts';
 import { fillLockFile } from './lock-file.ts';
 
@@ -24,7 +24,7 @@ const ROW_BYTES = 1024;
 
 export class Shrinking {
   readonly file: DataFile;
-  readonly #folder: string;
+  readonly #directory: string;
   /** The rows below this key have been copied. Undefined once all have. */
   #next: Uint8Array | undefined = Uint8Array.of(0);
   /**
@@ -35,13 +35,13 @@ export class Shrinking {
   #failure: Error | undefined;
 
   /** `directory` is the replica's directory. The draft is created in a subdirectory. */
-  constructor(folder: string) {
-    const draft = join(folder, DRAFT);
-    removeDraft(folder);
+  constructor(directory: string) {
+    const draft = join(directory, DRAFT);
+    removeDraft(directory);
     mkdirSync(draft);
     checkLmdbFiles(draft, false);
     fillLockFile(draft);
-    this.#folder = folder;
+    this.#directory = directory;
     this.file = new DataFile(draft);
   }
 
@@ -81,7 +81,7 @@ export class Shrinking {
       if (copied.length > 0) await this.file.write(copied);
     } catch (error) {
       this.#failure ??= error as Error;
-      this.#failure = (await reasonOf(error)) as Error;
+      this.#failure = (await unwrapCommitError(error)) as Error;
     }
   }
 
@@ -98,7 +98,7 @@ export class Shrinking {
     // Compare the row counts, because a corrupt key can make the copy's searches skip intact rows.
     if (countOf(old) !== countOf(this.file))
       throw new Error(`only ${countOf(this.file)} of ${countOf(old)} rows were found`);
-    const [from, to] = [join(this.#folder, DRAFT, 'data.mdb'), join(this.#folder, 'data.mdb')];
+    const [from, to] = [join(this.#directory, DRAFT, 'data.mdb'), join(this.#directory, 'data.mdb')];
     chmodSync(from, statSync(to).mode & 0o777);
     renameSync(from, to);
   }
@@ -108,13 +108,13 @@ export class Shrinking {
    * back.
    */
   finish(): void {
-    renameSync(join(this.#folder, DRAFT, 'lock.mdb'), join(this.#folder, 'lock.mdb'));
-    removeDraft(this.#folder);
+    renameSync(join(this.#directory, DRAFT, 'lock.mdb'), join(this.#directory, 'lock.mdb'));
+    removeDraft(this.#directory);
   }
 
   async discard(): Promise<void> {
     await this.file.db.close();
-    removeDraft(this.#folder);
+    removeDraft(this.#directory);
   }
 }
 
@@ -122,10 +122,10 @@ export class Shrinking {
  * Removes a leftover draft, after syncing the directory. Call this before the first write to a replica, because the
  * previous process may have crashed between the rename and its sync.
  */
-export function removeDraft(folder: string): void {
-  if (!isThere(join(folder, DRAFT))) return;
-  syncDirectory(folder);
-  rmSync(join(folder, DRAFT), { recursive: true });
+export function removeDraft(directory: string): void {
+  if (!isThere(join(directory, DRAFT))) return;
+  syncDirectory(directory);
+  rmSync(join(directory, DRAFT), { recursive: true });
 }
 
 function bytesOf({ key, value }: Change): number {

@@ -138,7 +138,7 @@ test('dropped entries are removed while another log is written', async () => {
   await until(() => learner.replica.progress('x')?.next === 5_000);
   const bytes = (): number => learner.replica.progress('x')?.bytes ?? 0;
   const before = bytes();
-  learner.replica.keep('x', { below: 4_800 });
+  learner.replica.retain('x', { below: 4_800 });
   let next = 0;
   await until(() => {
     cluster.vote('y', next++, [noOp()]);
@@ -221,7 +221,7 @@ test.each([
     'latin1',
   );
   // On a large disk, the checks of keys and rows come too late.
-  const replica = await Replica.open(new LmdbDisk({ folder: data }), {
+  const replica = await Replica.open(new LmdbDisk({ directory: data }), {
     identity: before.identity,
     machineOf: machinesByLog(MACHINES),
     newHash: () => createHash('sha256'),
@@ -289,7 +289,7 @@ test('a module gets commands and questions in memory of their own, which holds n
   writeFileSync(machines, `export const machines = { sizes: { check: ${say}, apply: (c) => c, read: ${say} } };`);
   const sizes = (await loadMachines(machines)).machines.get('sizes')!;
   const shared = new Uint8Array(100).subarray(10, 13);
-  const replica = await Replica.open(new LmdbDisk({ folder: join(cluster.folder, 'sizes') }), {
+  const replica = await Replica.open(new LmdbDisk({ directory: join(cluster.folder, 'sizes') }), {
     identity: learner.replica.identity,
     machineOf: () => sizes,
     newHash: () => createHash('sha256'),

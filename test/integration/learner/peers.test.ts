@@ -368,7 +368,7 @@ describe('a learner that is behind', () => {
     const first = await cluster.startLearner(1);
     voteMany(1_000);
     await until(() => applied(first) === 1_000);
-    first.replica.keep('x', { below: 512 });
+    first.replica.retain('x', { below: 512 });
     for (const acceptor of cluster.acceptors) acceptor.floorFor('x', 1_000);
     const second = await cluster.startLearner(2);
     const said: unknown[] = [];

@@ -122,7 +122,7 @@ test('a log that goes on at no learner stops counting as lag once the other one 
   await passUntil(() => cluster.acceptors.every(({ followers }) => followers === 2));
   for (const acceptor of cluster.acceptors) acceptor.vote('x', 200_000, [noOp()], 200_000);
   for (const ask of asks) while ((await ask()).why !== 'lag: catching up: 200001 slots are missing');
-  const hearing = jest.spyOn(Comparison.prototype, 'hear');
+  const hearing = jest.spyOn(Comparison.prototype, 'receive');
   const hasHeard = (from: number): boolean =>
     hearing.mock.calls.some(([learner, { learned }]) => learner === from && learned.some(({ log }) => log === 'x'));
   await passUntil(() => hasHeard(2));

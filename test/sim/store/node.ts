@@ -107,7 +107,7 @@ export class SimStore {
       {
         secrets: new Secrets(nodeCryptography),
         watchMemory: memory.state,
-        deafness: () => undefined,
+        whyNoQuorum: () => undefined,
         isBehindOthers: () => false,
       },
     );

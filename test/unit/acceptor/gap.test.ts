@@ -171,7 +171,7 @@ test('a learner tells a new stream of very many logs a part at a time, each with
     acceptors: { all: [], send: (_: number, report: (typeof told)[number]) => told.push(report) },
     followed: { stoppedNames: () => [], find: () => undefined },
   } as never);
-  reports.tellAll(0);
+  reports.reportAll(0);
   expect(told).toHaveLength(2_000);
   logs.at(-1)!.held = 7;
   for (let tick = 0; tick < 3; tick++) reports.tick();

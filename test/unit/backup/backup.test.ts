@@ -262,7 +262,7 @@ describe('the follower', () => {
     cluster.append('trimmed', 'one');
     await cluster.rounds(follower);
     cluster.append('trimmed', ...Array.from({ length: 600 }, String));
-    cluster.store.keep('trimmed', { below: 512 });
+    cluster.store.retain('trimmed', { below: 512 });
     cluster.execute('counters', { add: 'visits', by: 1 });
     await cluster.rounds(follower);
     expect(await restoredDigests()).toEqual(digestsOf(cluster.store));
@@ -313,7 +313,7 @@ describe('the follower', () => {
   test('records a gap if they have dropped it, and takes a new snapshot', async () => {
     const [before = 0] = await write('b');
     for (let count = 0; count < 300; count++) cluster.put('c');
-    cluster.store.keep(STORE, { below: 256 });
+    cluster.store.retain(STORE, { below: 256 });
     follower = cluster.follower(target);
     await cluster.rounds(follower);
     expect([follower.counts.gaps, follower.restorableAt]).toEqual([1, before]);

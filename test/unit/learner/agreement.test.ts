@@ -154,7 +154,7 @@ describe('R11, among learners', () => {
   test.each<[string, (agreement: Agreement) => unknown]>([
     ['was forgotten', (agreement) => agreement.forget(2)],
     ['found damage', (agreement) => agreement.withdraw(2, 'x')],
-    ['was compared with a state that is gone', (agreement) => agreement.doubt('x')],
+    ['was compared with a state that is gone', (agreement) => agreement.forgetMatches('x')],
     ['differed', (agreement) => agreement.compare(2, 'x', 300, A, C)],
   ])('but not if it %s since', (_, change) => {
     const agreement = new Agreement(3);
@@ -283,16 +283,16 @@ test('digests count in answers to this learner, and not in questions, which anyb
   const other = { digests: [{ log: 'x', slot: 3, digest: Buffer.alloc(32, 2) }], learned: [] };
   comparison.answer(other);
   expect(divergences).toEqual([]);
-  comparison.hear(2, other);
+  comparison.receive(2, other);
   expect(divergences).toEqual([true]);
 });
 
 test('a learner that says it has nothing of a log ends the divergence about it', () => {
   const { comparison, divergences } = comparing();
   const learned = (watermark: number) => [{ log: 'x', watermark, held: watermark, first: 0, source: 0 }];
-  comparison.hear(2, { digests: [{ log: 'x', slot: 3, digest: Buffer.alloc(32, 2) }], learned: learned(3) });
-  comparison.hear(2, { digests: [], learned: learned(3) });
-  comparison.hear(2, { digests: [], learned: learned(0) });
+  comparison.receive(2, { digests: [{ log: 'x', slot: 3, digest: Buffer.alloc(32, 2) }], learned: learned(3) });
+  comparison.receive(2, { digests: [], learned: learned(3) });
+  comparison.receive(2, { digests: [], learned: learned(0) });
   expect(divergences).toEqual([true, true, false]);
 });
 
@@ -300,11 +300,11 @@ test('a learner that is back below the slot at which it differed ends the diverg
   const { comparison, divergences } = comparing();
   const learned = (watermark: number) => [{ log: 'x', watermark, held: watermark, first: 0, source: 0 }];
   const digests = [{ log: 'x', slot: 3, digest: Buffer.alloc(32, 2) }];
-  comparison.hear(2, { digests, learned: learned(3) });
+  comparison.receive(2, { digests, learned: learned(3) });
   // Control: it is still at that slot.
-  comparison.hear(2, { digests: [], learned: learned(3) });
-  comparison.hear(2, { digests: [], learned: learned(2) });
-  comparison.hear(2, { digests, learned: learned(3) });
+  comparison.receive(2, { digests: [], learned: learned(3) });
+  comparison.receive(2, { digests: [], learned: learned(2) });
+  comparison.receive(2, { digests, learned: learned(3) });
   expect(divergences).toEqual([true, true, false, true]);
 });
 
@@ -325,7 +325,7 @@ test('what a learner says of a log that is not here is no answer to any question
     onKnown: (log: string) => known.push(log),
   });
   const learned = ['here', 'nowhere'].map((log) => ({ log, watermark: 9, held: 9, first: 0, source: 0 }));
-  comparison.hear(2, { digests: [], learned });
+  comparison.receive(2, { digests: [], learned });
   expect([known, agreement.heldBy(2, 'here'), agreement.heldBy(2, 'nowhere')]).toEqual([['here'], 9, undefined]);
 });
 

@@ -252,7 +252,7 @@ test('a log whose values wait behind a long command leaves room for other logs, 
   const vote = (log: string, first: number, bytes: number): void => {
     const batch = Batch.of([encodeEntry({ kind: 'decree', client: clientOf(1), payload: new Uint8Array(bytes) })]);
     for (const acceptor of [0, 1])
-      applier.heard(acceptor, { kind: 'votes', log, ballot: BALLOT, first, count: 1, batch, watermark: 0 });
+      applier.onMessage(acceptor, { kind: 'votes', log, ballot: BALLOT, first, count: 1, batch, watermark: 0 });
     run(10);
   };
   applier.post(chosen('slow', [{}]));
@@ -275,10 +275,10 @@ test('on a disk that is nearly full, a large plain log waits for space, and all 
   const { applier, backlog, replica, run, fetched } = await rigOf(100);
   const vote = (log: string, first: number, bytes: number): number | undefined => {
     const batch = Batch.of([encodeEntry({ kind: 'decree', client: clientOf(1), payload: new Uint8Array(bytes) })]);
-    backlog.look();
+    backlog.checkSpace();
     applier.tick();
     for (const acceptor of [0, 1])
-      applier.heard(acceptor, { kind: 'votes', log, ballot: BALLOT, first, count: 1, batch, watermark: 0 });
+      applier.onMessage(acceptor, { kind: 'votes', log, ballot: BALLOT, first, count: 1, batch, watermark: 0 });
     run();
     return replica.progress(log)?.next;
   };
@@ -286,9 +286,9 @@ test('on a disk that is nearly full, a large plain log waits for space, and all 
   for (const [log, bytes] of Object.entries(logs)) vote(log, 0, bytes);
   Object.defineProperty(replica, 'isNearlyFull', { value: true, configurable: true });
   expect(Object.keys(logs).map((log) => vote(log, 1, 10))).toEqual([1, 2, 2]);
-  expect([[...fetched], applier.heldUp()]).toEqual([[], ['large']]);
+  expect([[...fetched], applier.blockedLogs()]).toEqual([[], ['large']]);
   Object.defineProperty(replica, 'isNearlyFull', { value: false });
-  expect([vote('large', 1, 10), applier.heldUp()]).toEqual([2, []]);
+  expect([vote('large', 1, 10), applier.blockedLogs()]).toEqual([2, []]);
 });
 
 test('whoever waits for room goes on after a save', async () => {
@@ -381,7 +381,7 @@ test('on a disk that is nearly full, only commands that make room are proposed',
     machines.execute({ header: undefined, machine, command: Buffer.from(JSON.stringify(command)) }, call);
   await expect(execute('own', { add: 'x' })).rejects.toThrow('it is proposed');
   Object.defineProperty(replica, 'isNearlyFull', { value: true });
-  backlog.look();
+  backlog.checkSpace();
   const refusal = { code: 'RESOURCE_EXHAUSTED', outcome: 'none' };
   await expect(execute('own', { clear: 'x' })).rejects.toMatchObject(refusal);
   await expect(execute('counters', { add: 'x' })).rejects.toMatchObject(refusal);
@@ -459,7 +459,7 @@ test('a log is far behind with 20,000 commands behind a long one, however small 
   const { applier, run } = await rigOf(100, 1e9, machine);
   const isFarBehindWith = (slots: number): boolean => {
     for (const from of [0, 1])
-      applier.heard(from, { kind: 'head', log: 'a', highest: slots, watermark: slots + 1, floor: 0 });
+      applier.onMessage(from, { kind: 'head', log: 'a', highest: slots, watermark: slots + 1, floor: 0 });
     run(10);
     return applier.isFarBehind('a');
   };
@@ -506,7 +506,7 @@ test('the commands that end logs are still learned when values that cannot be sa
   for (const log of ['b', RETENTION_LOG])
     for (const from of [0, 1]) {
       applier.post({ kind: 'acceptor', from, message: { kind: 'head', log, highest: 5, watermark: 6, floor: 0 } });
-      applier.heard(from, { kind: 'votes', log, ballot: BALLOT, first: 7, count: 1, batch, watermark: 6 });
+      applier.onMessage(from, { kind: 'votes', log, ballot: BALLOT, first: 7, count: 1, batch, watermark: 6 });
     }
   for (let i = 0; i < 5; i++) {
     applier.tick();
@@ -541,7 +541,7 @@ describe('votes that wait for a quorum', () => {
 
   /** Whether a second vote is enough for the first slot: only then is the first vote still there. */
   function isHeld({ applier, run, replica }: Rig, log: string): boolean {
-    applier.heard(1, vote(log));
+    applier.onMessage(1, vote(log));
     run();
     return replica.progress(log)?.next === 1;
   }
@@ -551,16 +551,16 @@ describe('votes that wait for a quorum', () => {
     ['stay if they come for 250 logs (control)', 250, 220, true],
   ])('%s, and those of a small log stay', async (_name, logs, probed, expected) => {
     const rig = await rigOf(0);
-    rig.applier.heard(0, vote('small', SMALL));
-    for (let i = 0; i < logs; i++) rig.applier.heard(0, vote(`log ${i}`, LARGE));
+    rig.applier.onMessage(0, vote('small', SMALL));
+    for (let i = 0; i < logs; i++) rig.applier.onMessage(0, vote(`log ${i}`, LARGE));
     expect([isHeld(rig, `log ${probed}`), isHeld(rig, 'small')]).toEqual([expected, true]);
   });
 
   test('count without values too: later ones are not kept, and are fetched', async () => {
     const rig = await rigOf(1);
     for (let i = 0; i < 10; i++)
-      for (let slot = 0; slot < 15_000; slot++) rig.applier.heard(0, vote(`log ${i}`, undefined, slot));
-    for (const log of ['log 0', 'log 9']) for (const slot of [0, 1]) rig.applier.heard(1, vote(log, SMALL, slot));
+      for (let slot = 0; slot < 15_000; slot++) rig.applier.onMessage(0, vote(`log ${i}`, undefined, slot));
+    for (const log of ['log 0', 'log 9']) for (const slot of [0, 1]) rig.applier.onMessage(1, vote(log, SMALL, slot));
     rig.run();
     rig.pass(100);
     rig.applier.tick();

@@ -13,7 +13,7 @@ import { LIMITS } from '../../../shared/base/limits.ts';
 import { encodeEntry } from '../../../shared/machine/entry.ts';
 import { machineLog, sessionOpening } from '../../../shared/machine/machines.ts';
 import type { StateMachine } from '../../../shared/machine/state-machine.ts';
-import type { Copy, CopyQuestion } from '../../../shared/replica/parts.ts';
+import type { Copy, CopyQuery } from '../../../shared/replica/parts.ts';
 import { LearnerNode } from '../../../services/learner/node.ts';
 import { majority } from '../../../shared/paxos/quorum/quorum.ts';
 import { COPY_LAYOUT } from '../../../shared/replica/copies.ts';
@@ -89,7 +89,7 @@ class Learners {
           return true;
         },
         toLearner: (other, told) => {
-          node.comparison.hear(other, this.#nodes.get(other)!.comparison.answer(told));
+          node.comparison.receive(other, this.#nodes.get(other)!.comparison.answer(told));
         },
         learners: () => [...this.#nodes.keys()].filter((other) => other !== id),
         copy: (other, question) => this.#copy(other, question),
@@ -109,7 +109,7 @@ class Learners {
     return node;
   }
 
-  #copy(other: number, question: CopyQuestion): Copy {
+  #copy(other: number, question: CopyQuery): Copy {
     const parts = this.#nodes.get(other)!.copies.parts({ ...question, layout: COPY_LAYOUT });
     let read = 0;
     const next = async () => {
@@ -151,7 +151,7 @@ class Learners {
 }
 
 function dropped(node: LearnerNode, floor: number, log = LOG): void {
-  node.applier.heard(0, { kind: 'head', log, highest: floor - 1, watermark: floor, floor });
+  node.applier.onMessage(0, { kind: 'head', log, highest: floor - 1, watermark: floor, floor });
 }
 
 function halt({ followed }: LearnerNode, stopped: Stopped): void {
@@ -332,7 +332,8 @@ test('the slots of a log that no learner has can be left out of the lag', async 
 
 /** These acceptors say that the log has so many slots. */
 function reaches({ applier }: LearnerNode, log: string, slots: number, acceptors = [0, 1]): void {
-  for (const from of acceptors) applier.heard(from, { kind: 'head', log, highest: slots - 1, watermark: 0, floor: 0 });
+  for (const from of acceptors)
+    applier.onMessage(from, { kind: 'head', log, highest: slots - 1, watermark: 0, floor: 0 });
 }
 
 test.each([
@@ -419,7 +420,7 @@ test('a learner in a long command asks for the floor, and finds out when accepto
   await learners.pass(1_000);
   expect(send).toHaveBeenCalledWith(2, { kind: 'fetch', log: LOG, from: 2, to: 2, values: false });
   const overtakenAt = (floor: number): string | undefined => {
-    node.applier.heard(2, { kind: 'fetched', log: LOG, from: 2, until: 2, highest: 1, watermark: 2, floor });
+    node.applier.onMessage(2, { kind: 'fetched', log: LOG, from: 2, until: 2, highest: 1, watermark: 2, floor });
     run(3);
     return node.overtaken();
   };
@@ -434,12 +435,12 @@ test.each([
   const learners = new Learners();
   const node = await learners.start(1);
   const logs = [...Array.from({ length: before }, (_, i) => `log ${i}`), 'last'];
-  for (const log of logs) node.applier.heard(0, { kind: 'head', log, highest: 0, watermark: 0, floor: 0 });
+  for (const log of logs) node.applier.onMessage(0, { kind: 'head', log, highest: 0, watermark: 0, floor: 0 });
   let up = [0, 1, 2];
   const reply = { kind: 'fetched', from: 0, until: 1, watermark: 0, floor: 0 } as const;
   jest.spyOn(node.acceptors, 'send').mockImplementation((from, sent) => {
     if (sent.kind === 'fetch' && up.includes(from))
-      node.applier.heard(from, { ...reply, log: sent.log, highest: from === 0 ? 0 : -1 });
+      node.applier.onMessage(from, { ...reply, log: sent.log, highest: from === 0 ? 0 : -1 });
     return true;
   });
   await learners.pass(3_000);
@@ -472,12 +473,12 @@ test('slots behind a long command are not missing, and the command is named as w
   reaches(node, LOG, 200_001);
   reaches(node, 'other', 7);
   run(3);
-  expect(node.lag(node.heldUpEverywhere([2]))).toBe(200_007);
+  expect(node.lag(node.blockedEverywhere([2]))).toBe(200_007);
   run(100);
-  expect([node.lag(), node.lag(node.heldUpEverywhere([2]))]).toEqual([200_007, 7]);
+  expect([node.lag(), node.lag(node.blockedEverywhere([2]))]).toEqual([200_007, 7]);
   // The control: another learner has come further, so this one is behind.
   node.agreement.holds(2, LOG, 2);
-  expect(node.lag(node.heldUpEverywhere([2]))).toBe(200_007);
+  expect(node.lag(node.blockedEverywhere([2]))).toBe(200_007);
   expect(node.waitsFor(LOG)).toMatch(/^applying slot 1 has taken \d\.\d s so far/);
   expect(node.waitsFor('other')).toBe('slot 0 has no vote that was heard here');
 });
@@ -491,8 +492,11 @@ test('a plain log that waits for space counts as missing once another learner ho
   Object.defineProperty(node.replica, 'isNearlyFull', { value: true });
   await learners.pass(2_000);
   const excusedAt = (held: number): string[] => {
-    node.comparison.hear(2, { digests: [], learned: [{ log: 'plain', watermark: held, held, first: 0, source: 0 }] });
-    return node.heldUpEverywhere([2]);
+    node.comparison.receive(2, {
+      digests: [],
+      learned: [{ log: 'plain', watermark: held, held, first: 0, source: 0 }],
+    });
+    return node.blockedEverywhere([2]);
   };
   expect([excusedAt(1), excusedAt(2)]).toEqual([['plain'], []]);
   // A new leader is refused at once, unless the table is here already.
@@ -507,7 +511,7 @@ test('a plain log that waits for space counts as missing once another learner ho
   await learners.pass(1_000);
   expect(send).toHaveBeenCalledWith(2, { kind: 'fetch', log: 'plain', from: 1, to: 1, values: false });
   expect(node.missing.all()).toEqual([]);
-  node.applier.heard(2, { kind: 'fetched', log: 'plain', from: 1, until: 5, highest: 4, watermark: 5, floor: 5 });
+  node.applier.onMessage(2, { kind: 'fetched', log: 'plain', from: 1, until: 5, highest: 4, watermark: 5, floor: 5 });
   await learners.pass(100);
   expect(node.missing.all()).toEqual(['plain']);
 });
@@ -656,7 +660,7 @@ test.each([
   damageSlot(disk, 50);
   expect(() => first.replica.readBatches('plain', 0, 100, Infinity)).toThrow('slot 50');
   for (const acceptor of [0, 1])
-    first.applier.heard(acceptor, { kind: 'head', log: 'plain', highest: 104, watermark: 105, floor });
+    first.applier.onMessage(acceptor, { kind: 'head', log: 'plain', highest: 104, watermark: 105, floor });
   await learners.pass(3_000);
   expect([first.followed.stoppedCount, first.lag(), first.missing.all()]).toEqual([0, 5, lacking]);
 });
@@ -870,7 +874,7 @@ describe.each(['plain', LOG])('a session row of log %s that is missing', (log) =
     const first = await learners.start(1, disk);
     await learners.choose([first], 100, log);
     // Dropping entries writes the session rows.
-    first.replica.keep(log, { below: 96 });
+    first.replica.retain(log, { below: 96 });
     await first.replica.save();
     first.silence();
     disk.damage((key, value) => (key[0] === KINDS.session ? undefined : value));
@@ -916,7 +920,7 @@ test('a damaged plain log is lost if the learner with a sound copy can never cat
   const disk = new MemoryDisk();
   const first = await learners.start(1, disk);
   await learners.choose([first], 100, 'plain');
-  first.replica.keep('plain', { below: 64 });
+  first.replica.retain('plain', { below: 64 });
   await learners.pass(500);
   damageSlot(disk, 80);
   expect(() => first.replica.readBatches('plain', 64, 100, Infinity)).toThrow('stopped at slot 80');
@@ -1001,7 +1005,7 @@ test('a learner has a place for every log that acceptors take, also if those of 
     for (const log of [LOG, 'a', 'b', 'one too many']) await learners.choose([node], 1, log);
     expect(node.followed.stopped().map(({ log }) => log)).toEqual(['one too many']);
     // When it gets a place, what acceptors said of it meanwhile is not forgotten.
-    node.applier.heard(0, { kind: 'head', log: 'one too many', highest: 6, watermark: 7, floor: 0 });
+    node.applier.onMessage(0, { kind: 'head', log: 'one too many', highest: 6, watermark: 7, floor: 0 });
     jest.spyOn(node.replica, 'isEnded').mockImplementation((log) => log === 'a');
     node.ended.drop('a');
     await learners.pass(200);
@@ -1106,7 +1110,7 @@ describe('under load', () => {
     await learners.choose([first, second], 90, 'plain');
     await learners.choose([first], 100, 'plain');
     learners.beforePart = (part) => {
-      if (part === 1) first.replica.keep('plain', { below: 96 });
+      if (part === 1) first.replica.retain('plain', { below: 96 });
       return part === 0 && learners.copies.length > 0 ? new Promise(() => undefined) : undefined;
     };
     await learners.copy(second, 100, 'plain');
@@ -1207,7 +1211,7 @@ test('timers and readiness do not go through the plain logs that wait for an ope
   const learners = new Learners();
   const node = await learners.start(1);
   for (const log of ['c', 'a', 'b']) {
-    node.applier.heard(0, { kind: 'head', log, highest: 6, watermark: 7, floor: 0 });
+    node.applier.onMessage(0, { kind: 'head', log, highest: 6, watermark: 7, floor: 0 });
     halt(node, { log, slot: 0, reason: 'an unknown kind of entry' });
   }
   await learners.pass(1_000);

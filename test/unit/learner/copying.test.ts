@@ -3,10 +3,10 @@ import { createHash } from 'node:crypto';
 import { expect, test } from '@jest/globals';
 import { Copier } from '../../../services/learner/copy/copier.ts';
 import type { CopierPorts } from '../../../services/learner/copy/copier.ts';
-import type { Taker } from '../../../services/learner/copy/taking.ts';
+import type { ReceivingNode } from '../../../services/learner/copy/taking.ts';
 import { FollowedLog } from '../../../services/learner/followed-log.ts';
 import { SynodError } from '../../../shared/base/errors.ts';
-import type { Copy, CopyQuestion } from '../../../shared/replica/parts.ts';
+import type { Copy, CopyQuery } from '../../../shared/replica/parts.ts';
 import { silentLog } from '../../support/silent-log.ts';
 import { ungrouped } from '../../support/placement.ts';
 
@@ -15,7 +15,7 @@ function copierOf(ports: Omit<CopierPorts, 'log'>, replica: object = { progress:
   const logs = new Map<string, FollowedLog>();
   const of = (name: string): FollowedLog => logs.getOrInsertComputed(name, () => new FollowedLog(name));
   const node = { replica, placement: ungrouped(), followed: { find: of }, newHash: () => createHash('sha256') };
-  const copier = new Copier(node as unknown as Taker, { ...ports, log: silentLog });
+  const copier = new Copier(node as unknown as ReceivingNode, { ...ports, log: silentLog });
   return { of, ask: (log: string) => copier.ask(of(log)), isLost: copier.isLost.bind(copier) };
 }
 
@@ -35,7 +35,7 @@ test('logs that are asked for once are all copied, a few at a time, although som
   let failed = 0;
   const copying = copierOf({
     learners: () => [2],
-    copy: (_learner: number, { log }: CopyQuestion) => {
+    copy: (_learner: number, { log }: CopyQuery) => {
       opened.push(log);
       return openCopy(fails);
     },
@@ -82,7 +82,7 @@ test('a log is lost once every other learner said that it has no more of it, not
   let done = 0;
   const copying = copierOf({
     learners: () => [2 + (done % 2)],
-    copy: (learner: number, { log }: CopyQuestion): Copy => ({
+    copy: (learner: number, { log }: CopyQuery): Copy => ({
       from: `learner ${learner}`,
       parts: (async function* () {
         const to = ends.get(learner) ?? 0;
@@ -111,7 +111,7 @@ test('a learner that sends rows up to the same slot may replace a damaged log, s
   const copying = copierOf(
     {
       learners: () => [2],
-      copy: (_learner: number, { log }: CopyQuestion): Copy => ({
+      copy: (_learner: number, { log }: CopyQuery): Copy => ({
         from: 'learner 2',
         parts: (async function* () {
           yield { $case: 'header', value: { log, from: 5, to: 5, layout: 1, digest: new Uint8Array(32) } };
@@ -139,7 +139,7 @@ test.each([1, 2, 3, 4])('each of %i logs whose copies fail in step is asked of e
   let failed = 0;
   const copying = copierOf({
     learners: () => [2, 3],
-    copy: (learner: number, { log }: CopyQuestion) => {
+    copy: (learner: number, { log }: CopyQuery) => {
       asked.add(`${log} at ${learner}`);
       return openCopy(fails);
     },

@@ -10,7 +10,7 @@ import { Agreement } from '../../../services/learner/compare/agreement.ts';
 import { Peers } from '../../../services/learner/grpc/peers.ts';
 import { StatusPages } from '../../../services/learner/grpc/status.ts';
 import type { StatusOptions } from '../../../services/learner/grpc/status.ts';
-import { KeptVersions } from '../../../services/learner/grpc/versions.ts';
+import { SavedVersions } from '../../../services/learner/grpc/versions.ts';
 import type { StateMachine } from '../../../shared/machine/state-machine.ts';
 import type { LearnerNode } from '../../../services/learner/node.ts';
 import type { Directory } from '../../../shared/host/discovery/directory.ts';
@@ -73,7 +73,7 @@ function learner(others: readonly number[], listed: readonly number[] | null = o
     replica: { identity: { disk: 'ab'.repeat(16) }, progress: () => ({ next: 5 }) },
     missing: { withoutModule: () => withoutModule },
   } as unknown as LearnerNode;
-  const kept = new KeptVersions(folder, silentLog);
+  const kept = new SavedVersions(folder, silentLog);
   const peers = new Peers(directory, host, node, MACHINES, kept);
   opened.push(peers);
   return {
@@ -160,7 +160,7 @@ test.each([[[2, 3]], [[]]])(
     };
     await start(11);
     await start(10);
-    const kept = new KeptVersions(folder, silentLog);
+    const kept = new SavedVersions(folder, silentLog);
     expect(() => kept.requireKnownCommands()).toThrow('commands of version 11 for its stores');
     expect([...kept.learners]).toEqual(others);
   },

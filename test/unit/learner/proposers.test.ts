@@ -47,7 +47,7 @@ function learner() {
   links.start();
   toClose.push(() => links.close());
   const look = (times: number): void => {
-    for (let done = 0; done < times; done++) links.look();
+    for (let done = 0; done < times; done++) links.maintain();
   };
   return { links, lines, clock, look, find: (address: string, id = 2) => watcher!.onMember(id, address) };
 }

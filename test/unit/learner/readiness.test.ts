@@ -5,7 +5,7 @@ import { StuckLogs } from '../../../services/learner/readiness.ts';
 test('a log that lacks slots and applies none is stuck while others go on; one that is idle or slow is not', () => {
   const stuck = new StuckLogs();
   const lookAt = (minute: number, applied = 5): object =>
-    stuck.look(
+    stuck.update(
       [
         { log: 'hangs', applied, head: 9 },
         { log: 'idle', applied: 5, head: 4 },

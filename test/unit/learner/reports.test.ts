@@ -46,7 +46,7 @@ async function started(disk: MemoryDisk) {
   const show = (acceptor: number, number: number, learners: number[]): string[] => {
     const add = learners.map((id) => ({ role: 'learner', id, address: '', zone: '', isPinned: false }) as const);
     const isHeard = node.acceptors.all[acceptor - 1]?.state === 'heard';
-    node.acceptors.heard(acceptor - 1, {
+    node.acceptors.onFrame(acceptor - 1, {
       welcome: isHeard ? undefined : { acceptor, disk: 'ab'.repeat(16), start: 1, draw: 1, position: 0 },
       members: { ...applyChange(NO_MEMBERS, { add }), number },
       position: 0,

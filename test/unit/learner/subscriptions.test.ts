@@ -77,16 +77,16 @@ test('a subscriber is sent to another learner if this one goes on lacking droppe
   const gaps: Record<string, number | undefined> = { lacking: 0, copied: 0, whole: undefined };
   const { subscribe, subscriptions } = learner(gaps);
   const streams = Object.keys(gaps).map((log) => subscribe(log));
-  subscriptions.look(undefined);
+  subscriptions.checkWaiting(undefined);
   gaps['copied'] = undefined;
-  subscriptions.look(undefined);
+  subscriptions.checkWaiting(undefined);
   expect(streams.map(({ error }) => error)).toMatchObject([{ reason: 'log-incomplete' }, undefined, undefined]);
 });
 
 test('without a quorum, only a subscriber that has asked for one is sent away', () => {
   const { subscribe, subscriptions } = learner();
   const streams = [subscribe('a', { metadata: { hasleader: 'true' } }), subscribe('a')];
-  subscriptions.look('1 of 3 are heard');
+  subscriptions.checkWaiting('1 of 3 are heard');
   expect(streams.map(({ error }) => error)).toMatchObject([{ code: 'UNAVAILABLE' }, undefined]);
 });
 
@@ -107,7 +107,7 @@ test('a subscriber that came while no quorum answered is checked later', async (
   await setImmediate();
   expect(stream.error).toBeUndefined();
   cluster.end = 3;
-  subscriptions.look(undefined);
+  subscriptions.checkWaiting(undefined);
   await setImmediate();
   expect(stream.error).toMatchObject({ code: 'OUT_OF_RANGE' });
 });

@@ -1,7 +1,7 @@
 // Goal: a learner does not forget what those had or said that DNS no longer lists. Method: the shipped classes, with stubs around them.
 import { expect, test } from '@jest/globals';
-import { keepDivergences, restoreDivergences } from '../../../services/learner/grpc/divergences.ts';
-import { reused } from '../../../services/learner/reused.ts';
+import { saveDivergences, restoreDivergences } from '../../../services/learner/grpc/divergences.ts';
+import { cachedWhileBehind } from '../../../services/learner/reused.ts';
 import { Agreement } from '../../../services/learner/compare/agreement.ts';
 import type { Divergence } from '../../../services/learner/compare/agreement.ts';
 import type { LearnerNode } from '../../../services/learner/node.ts';
@@ -13,7 +13,7 @@ import { silentLog } from '../../support/silent-log.ts';
 test('a pass over the logs that are behind is repeated less often while there are many', () => {
   const [machine, clock] = [{ behind: 999 }, new ManualClock()];
   let passes = 0;
-  const pass = reused(() => ++passes, machine, clock);
+  const pass = cachedWhileBehind(() => ++passes, machine, clock);
   const twice = (behind: number, afterMs = 0): number[] => {
     machine.behind = behind;
     clock.advance(afterMs);
@@ -28,7 +28,7 @@ test('a pass over the logs that are behind is repeated less often while there ar
 
 test('a check that has passed is made again each time, however many logs are behind', () => {
   const answers: (true | string)[] = [true, 'copying', true];
-  const check = reused(() => answers.shift(), { behind: 100_000 }, new ManualClock());
+  const check = cachedWhileBehind(() => answers.shift(), { behind: 100_000 }, new ManualClock());
   expect([check(), check(), check()]).toEqual([true, 'copying', 'copying']);
 });
 
@@ -45,7 +45,7 @@ test.each([
   before.compare(3, 'x', 256, mine, theirs);
   const kept = new PersistentList(undefined, DISPUTED, silentLog);
   const stopping = { agreement: before, followed: { find: () => ({ differing: {} }) }, ended: new Set() };
-  keepDivergences(stopping as unknown as LearnerNode, kept);
+  saveDivergences(stopping as unknown as LearnerNode, kept);
   kept.set((JSON.parse(JSON.stringify(kept.rows)) as unknown[]).filter(DISPUTED.isRow));
   const restore = (divergences: Map<string, Divergence>): void => {
     for (const [log, divergence] of divergences) after.restore(log, divergence);

@@ -65,7 +65,7 @@ test.each<[string, { heard: number; isLearned: boolean; isNamed?: boolean }, num
   );
   node.start();
   for (let at = 0; at < heard; at++)
-    node.acceptors.heard(at, {
+    node.acceptors.onFrame(at, {
       welcome: { acceptor: at + 1, disk: 'ab'.repeat(16), start: 1, draw: 1, position: 0 },
       position: 0,
       messages: [

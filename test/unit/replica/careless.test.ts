@@ -55,7 +55,7 @@ function machineWith({ apply = () => A, read = () => A }: Partial<StateMachine>)
 
 async function storeWith(methods: Partial<StateMachine>, commandBytesMax = Infinity): Promise<Replica> {
   const folder = mkdtempSync(join(tmpdir(), 'synod-careless-'));
-  const store = await openReplica({ folder, commandBytesMax, ...machineWith(methods) });
+  const store = await openReplica({ directory: folder, commandBytesMax, ...machineWith(methods) });
   ends.push(
     () => {
       rmSync(folder, { recursive: true });

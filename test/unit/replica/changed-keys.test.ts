@@ -35,7 +35,7 @@ const machine: StateMachine = {
 };
 
 const openIn = (folder: string): Promise<Replica> =>
-  openReplica({ folder, identity: IDENTITY, machineOf: () => machine });
+  openReplica({ directory: folder, identity: IDENTITY, machineOf: () => machine });
 
 function making(log: string, first: number, names: readonly string[]) {
   const commands = names.map((name, at) => ({ ...command(1, 0, Math.max(1, first) + at), payload: bytes(name) }));
@@ -71,8 +71,8 @@ beforeAll(async () => {
   );
   await store.close();
   const [from, to] = [
-    new LmdbDisk({ folder: join(root, 'format 2') }),
-    new LmdbDisk({ folder: join(root, 'format 1') }),
+    new LmdbDisk({ directory: join(root, 'format 2') }),
+    new LmdbDisk({ directory: join(root, 'format 1') }),
   ];
   const identity = { key: keys.identity(), value: bytes(JSON.stringify({ format: 1, ...IDENTITY })) };
   await to.commit([...checked(from).range(keys.identity(), END), identity]);
@@ -117,14 +117,14 @@ test('the rows of a damaged log are removed after its end', async () => {
   store.end('first');
   while (store.sweep(1_000)) await store.save();
   await store.close();
-  const rows = new LmdbDisk({ folder });
+  const rows = new LmdbDisk({ directory: folder });
   expect([...rows.range(...keys.ofLog(KINDS.machine, 1))]).toEqual([]);
   await rows.close();
 });
 
 test.each([1, 2, 3])('adding checksums resumes after a crash before its transaction %d', async (crashAt) => {
   const folder = copyOf('format 1');
-  const raw = new LmdbDisk({ folder });
+  const raw = new LmdbDisk({ directory: folder });
   // So much that the rows of the state machines come in the second transaction.
   await raw.commit([{ key: keys.acceptor(9), value: Buffer.alloc(5_000_000) }]);
   const commit = raw.commit.bind(raw);
@@ -134,7 +134,7 @@ test.each([1, 2, 3])('adding checksums resumes after a crash before its transact
   await raw.close();
   await (await openIn(folder)).close();
   const contents = async (each: string): Promise<unknown[]> => {
-    const rows = new LmdbDisk({ folder: each });
+    const rows = new LmdbDisk({ directory: each });
     const all = [...checked(rows).range(keys.identity(), END)].filter(({ value }) => value.length < 5_000_000);
     await rows.close();
     return all;

@@ -90,7 +90,7 @@ test('entries can be dropped up to the last checkpoint, and the log is still who
     replica,
     batchesOf('x', ENTRIES, () => 9),
   );
-  replica.keep('x', { below: SLOTS });
+  replica.retain('x', { below: SLOTS });
   await sweepAll(replica);
   await replica.close();
   const again = await openOn(disk);

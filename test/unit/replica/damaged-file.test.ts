@@ -38,7 +38,7 @@ const root = mkdtempSync(join(tmpdir(), 'synod-damaged-'));
 const whole = join(root, 'whole');
 
 beforeAll(async () => {
-  const store = await openReplica({ folder: whole, identity: IDENTITY });
+  const store = await openReplica({ directory: whole, identity: IDENTITY });
   for (const batch of batchesOf('x', someLog(3_000), () => 300)) await applyAll(store, [batch]);
   await store.save();
   await store.close();
@@ -57,20 +57,20 @@ function copy(name: string): string {
 test('a store that is opened again writes a transaction: LMDB would take the last one of a killed process for synced', async () => {
   const folder = copy('again');
   const before = readFileSync(join(folder, 'data.mdb'));
-  const store = await openReplica({ folder, identity: IDENTITY });
+  const store = await openReplica({ directory: folder, identity: IDENTITY });
   const after = readFileSync(join(folder, 'data.mdb'));
   await store.close();
   expect(after.equals(before)).toBe(false);
 });
 
 test('a whole copy opens, and so does an empty file', async () => {
-  const store = await openReplica({ folder: copy('copy'), identity: IDENTITY });
+  const store = await openReplica({ directory: copy('copy'), identity: IDENTITY });
   expect(store.progress('x')?.next).toBe(3_000);
   await store.close();
   const folder = join(root, 'empty');
   mkdirSync(folder);
   writeFileSync(join(folder, 'data.mdb'), '');
-  await (await openReplica({ folder, identity: IDENTITY })).close();
+  await (await openReplica({ directory: folder, identity: IDENTITY })).close();
 });
 
 test.each<[string, (file: string) => void, RegExp]>([
@@ -106,7 +106,7 @@ test.each<[string, (file: string) => void, RegExp]>([
   const folder = copy(name);
   damage(join(folder, 'data.mdb'));
   const refused = { code: 'DATA_LOSS', message: expect.stringMatching(why) as unknown };
-  await expect(openReplica({ folder, identity: IDENTITY })).rejects.toMatchObject(refused);
+  await expect(openReplica({ directory: folder, identity: IDENTITY })).rejects.toMatchObject(refused);
   await expect(readReplica(folder)).rejects.toMatchObject(refused);
 });
 
@@ -118,7 +118,7 @@ test('a page that LMDB itself refuses is named as damage of the whole store', as
   const roots = [0, 1].map((head) => Number(bytes.readBigUInt64LE(head * 4_096 + 96 + 40)));
   for (const root of new Set(roots)) if (root > 1 && root * 4_096 < bytes.length) bytes[root * 4_096 + 18]! ^= 2;
   writeFileSync(file, bytes);
-  await expect(openReplica({ folder, identity: IDENTITY })).rejects.toThrow(
+  await expect(openReplica({ directory: folder, identity: IDENTITY })).rejects.toThrow(
     /replica in .* is damaged: .*MDB_.* move the folder away/,
   );
 });
@@ -133,7 +133,7 @@ test('damage to the list of free pages, which only a write meets, is named as da
   // It runs in a process of its own, because lmdb-js prints the error too, and later than this test ends.
   const module = new URL('../../../shared/replica/lmdb/disk.ts', import.meta.url);
   const script = `const { LmdbDisk } = await import(${JSON.stringify(module)});
-    await new LmdbDisk(${JSON.stringify({ folder })}).flush().catch(({ message }) => console.log(message));`;
+    await new LmdbDisk(${JSON.stringify({ directory: folder })}).flush().catch(({ message }) => console.log(message));`;
   const { stdout } = spawnSync(process.execPath, ['--input-type=module', '-e', script], { encoding: 'utf8' });
   expect(stdout).toMatch(/is damaged: MDB_PAGE_NOTFOUND/);
 });
@@ -141,7 +141,7 @@ test('damage to the list of free pages, which only a write meets, is named as da
 /** A store with a second log, in whose file something has changed. */
 async function withSecondLog(name: string, from: string, to: string): Promise<string> {
   const folder = copy(name);
-  const store = await openReplica({ folder, identity: IDENTITY });
+  const store = await openReplica({ directory: folder, identity: IDENTITY });
   await applyAll(
     store,
     batchesOf('second', someLog(10), () => 10),
@@ -155,7 +155,9 @@ async function withSecondLog(name: string, from: string, to: string): Promise<st
 
 test('a store in which a log got the number of another is refused: one would remove the rows of both', async () => {
   const folder = await withSecondLog('numbers', '\x02\x06second', '\x01\x06second');
-  await expect(openReplica({ folder, identity: IDENTITY })).rejects.toThrow(/numbers of its logs are repeated/);
+  await expect(openReplica({ directory: folder, identity: IDENTITY })).rejects.toThrow(
+    /numbers of its logs are repeated/,
+  );
 });
 
 test('a log whose name cannot be read can be left out by its number, so that the others can be restored', async () => {
@@ -185,7 +187,7 @@ test.each([
 
 test('a page that would end whoever scans it is named to a restore, which can take the other logs without a scan', async () => {
   const folder = await withSecondLog('zeroed', 'second', 'second');
-  const rows = new LmdbDisk({ folder });
+  const rows = new LmdbDisk({ directory: folder });
   const value = Buffer.from('in the first log');
   await rows.commit(
     sealed(
@@ -208,7 +210,7 @@ test('a page that would end whoever scans it is named to a restore, which can ta
 
 test('a restore does not take a log for whole if a wrong offset in a page hides one of its rows', async () => {
   const folder = copy('offset');
-  const rows = new LmdbDisk({ folder });
+  const rows = new LmdbDisk({ directory: folder });
   const [, second] = [...rows.range(...keys.ofLog(KINDS.batch, 1))].map(({ key }) => Buffer.from(key));
   await rows.close();
   const file = join(folder, 'data.mdb');
@@ -236,7 +238,7 @@ test('a restore takes a sound log although the damaged key of another has its nu
 
 test('negative control: the rows of a log that was ended, and are not removed yet, are no damage for a restore', async () => {
   const folder = copy('ended');
-  const store = await openReplica({ folder, identity: IDENTITY });
+  const store = await openReplica({ directory: folder, identity: IDENTITY });
   store.end('x');
   await store.close();
   const read = await readReplica(folder);
@@ -263,7 +265,7 @@ describe('a key that changed on disk, so that lookups miss other rows (R16)', ()
   /** A store with many rows beside its log. */
   async function withRows(name: string): Promise<string> {
     const folder = copy(name);
-    const rows = new LmdbDisk({ folder });
+    const rows = new LmdbDisk({ directory: folder });
     await rows.commit(sealed(names.map((each) => ({ key: keyOf(each), value: Buffer.from('value') }))));
     await rows.close();
     return folder;
@@ -284,7 +286,9 @@ describe('a key that changed on disk, so that lookups miss other rows (R16)', ()
   test('in a leaf: the store is refused, but its sound logs can be read for a restore', async () => {
     const folder = await withRows('leaf');
     misplace(folder, 'key-0003');
-    await expect(openReplica({ folder, identity: IDENTITY })).rejects.toThrow(/is damaged: a key .* out of order/);
+    await expect(openReplica({ directory: folder, identity: IDENTITY })).rejects.toThrow(
+      /is damaged: a key .* out of order/,
+    );
     const store = await readReplica(folder, ['#9']);
     expect(store.read('x', 2_999, EVERYTHING)).toHaveLength(1);
     await store.close();
@@ -295,7 +299,7 @@ describe('a key that changed on disk, so that lookups miss other rows (R16)', ()
     ['the last rows', 'key-2490'],
   ])('in %s: the store that runs fails at its next check', async (where, name) => {
     const folder = await withRows(where);
-    const store = await openReplica({ folder, identity: IDENTITY });
+    const store = await openReplica({ directory: folder, identity: IDENTITY });
     const failures: string[] = [];
     onEvent(store, 'failed', ({ error: { message } }) => failures.push(message));
     for (const _pause of store.checkKeys());
@@ -314,13 +318,13 @@ describe('a key that changed on disk, so that lookups miss other rows (R16)', ()
     let now = 0;
     const clock = jest.spyOn(performance, 'now').mockImplementation(() => (now += 60_000));
     try {
-      const store = await openReplica({ folder, identity: IDENTITY });
+      const store = await openReplica({ directory: folder, identity: IDENTITY });
       for (const _pause of store.checkKeys());
       await store.close();
       for (const _start of [1, 2])
-        await expect(openReplica({ folder, identity: IDENTITY })).rejects.toThrow('out of order');
+        await expect(openReplica({ directory: folder, identity: IDENTITY })).rejects.toThrow('out of order');
       writeFileSync(file, sound);
-      await (await openReplica({ folder, identity: IDENTITY })).close();
+      await (await openReplica({ directory: folder, identity: IDENTITY })).close();
       expect(existsSync(join(folder, 'misplaced-key'))).toBe(false);
     } finally {
       clock.mockRestore();
@@ -328,7 +332,7 @@ describe('a key that changed on disk, so that lookups miss other rows (R16)', ()
   });
 
   test('the check pauses between large values', async () => {
-    const rows = new LmdbDisk({ folder: join(root, 'large values') });
+    const rows = new LmdbDisk({ directory: join(root, 'large values') });
     await rows.commit(names.slice(0, 6).map((name) => ({ key: keyOf(name), value: Buffer.alloc(1_100_000) })));
     expect([...rows.checkKeys()]).toHaveLength(5);
     await rows.close();
@@ -336,27 +340,27 @@ describe('a key that changed on disk, so that lookups miss other rows (R16)', ()
 
   test.each([true, false])('a copy replaces a damaged log only if all keys are in order (%s)', async (isInOrder) => {
     const folder = await withRows(`replaced-${isInOrder}`);
-    const rows = new LmdbDisk({ folder });
+    const rows = new LmdbDisk({ directory: folder });
     await rows.commit([{ key: keys.batch(1, 2_700), value: undefined }]);
     await rows.close();
-    const store = await openReplica({ folder, identity: IDENTITY });
+    const store = await openReplica({ directory: folder, identity: IDENTITY });
     for (const _pause of store.check());
     expect([...store.stopped()]).toMatchObject([{ log: 'x', isDamaged: true }]);
     if (!isInOrder) misplace(folder, 'key-1234');
-    const other = await openReplica({ folder: copy(`other-${isInOrder}`), identity: IDENTITY });
+    const other = await openReplica({ directory: copy(`other-${isInOrder}`), identity: IDENTITY });
     const outcome = await takeCopy(store, copyOf(other, 'x')).then(() => 'replaced', messageOf);
     expect(outcome).toContain(isInOrder ? 'replaced' : 'out of order');
     await Promise.all([store.close(), other.close()]);
   });
 
   test('the removal of a key that is too long to have been written is damage', async () => {
-    const rows = new LmdbDisk({ folder: copy('long key') });
+    const rows = new LmdbDisk({ directory: copy('long key') });
     await expect(rows.commit([{ key: Buffer.alloc(2_060, 1), value: undefined }])).rejects.toThrow('is damaged: a key');
     await rows.close();
   });
 
   test('negative control: keys of any bytes and lengths are in order, also if commits come between the steps', async () => {
-    const rows = new LmdbDisk({ folder: copy('sound keys') });
+    const rows = new LmdbDisk({ directory: copy('sound keys') });
     const stored = Array.from({ length: 4_000 }, (_, at) => {
       const hash = createHash('sha256').update(String(at)).digest();
       const length = at % 10 === 0 ? KEY_BYTES_MAX : at % 9;
@@ -395,7 +399,7 @@ describe('one byte of a value that changed on disk', () => {
   }
 
   beforeAll(async () => {
-    const store = await openReplica({ folder, identity: IDENTITY });
+    const store = await openReplica({ directory: folder, identity: IDENTITY });
     for (const log of ['x', 'y'])
       for (const batch of batchesOf(log, log === 'x' ? orders : orders.slice(0, 10), () => 100))
         await applyAll(store, [batch]);
@@ -404,7 +408,7 @@ describe('one byte of a value that changed on disk', () => {
   });
 
   test('stops that log below the batch that holds it, and no other', async () => {
-    const store = await openReplica({ folder, identity: IDENTITY });
+    const store = await openReplica({ directory: folder, identity: IDENTITY });
     expect(store.read('x', 0, EVERYTHING)).toHaveLength(700);
     expect([...store.stopped()]).toMatchObject([
       { log: 'x', slot: 700, reason: expect.stringContaining('holds a damaged record at slot 700') as unknown },
@@ -415,7 +419,7 @@ describe('one byte of a value that changed on disk', () => {
 
   test('negative control: the byte put right, everything is read', async () => {
     expect(change('ORDER-000777', WORD)).toBe(true);
-    const store = await openReplica({ folder, identity: IDENTITY });
+    const store = await openReplica({ directory: folder, identity: IDENTITY });
     expect(store.read('x', 0, EVERYTHING)).toHaveLength(1_000);
     await store.close();
   });
@@ -429,20 +433,20 @@ test('a row whose key changed on disk is damaged', async () => {
   ];
   const identity = { key: keys.identity(), value: Buffer.from(JSON.stringify({ format: 2, ...IDENTITY })) };
   for (const row of [identity, { key, value: Buffer.from('value') }]) {
-    const rows = new LmdbDisk({ folder });
+    const rows = new LmdbDisk({ directory: folder });
     await rows.commit(sealed([row]));
     await rows.close();
   }
   const db = open<Uint8Array | undefined, Uint8Array>({ path: folder, encoding: 'binary', keyEncoding: 'binary' });
   await db.put(changed, db.get(key));
   await db.close();
-  const rows = new LmdbDisk({ folder });
+  const rows = new LmdbDisk({ directory: folder });
   const values = [...checked(rows).range(...keys.ofLog(KINDS.machine, 1))].map(({ value }) =>
     Buffer.from(value).toString(),
   );
   await rows.close();
   expect(values).toEqual(['value', '']);
-  await (await openReplica({ folder, identity: IDENTITY })).close();
+  await (await openReplica({ directory: folder, identity: IDENTITY })).close();
 });
 
 test('checksums never change, because files hold them (R16)', () => {
@@ -454,16 +458,16 @@ test('a file of format 1 gets checksums when its learner starts', async () => {
   const db = open<Uint8Array, Uint8Array>({ path: folder, encoding: 'binary', keyEncoding: 'binary' });
   await db.put(keys.identity(), Buffer.from(JSON.stringify({ format: 1, ...IDENTITY })));
   await db.close();
-  const store = await openReplica({ folder, identity: IDENTITY });
+  const store = await openReplica({ directory: folder, identity: IDENTITY });
   await applyAll(
     store,
     batchesOf('x', someLog(10), () => 10),
   );
   await store.close();
-  const rows = new LmdbDisk({ folder });
+  const rows = new LmdbDisk({ directory: folder });
   expect(checked(rows).get(keys.identity())).not.toHaveLength(0);
   await rows.close();
-  const again = await openReplica({ folder, identity: IDENTITY });
+  const again = await openReplica({ directory: folder, identity: IDENTITY });
   expect(again.read('x', 0, EVERYTHING)).toHaveLength(10);
   await again.close();
 });

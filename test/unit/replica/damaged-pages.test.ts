@@ -19,7 +19,7 @@ let at: Record<'head' | 'branch' | 'child' | 'leaf' | 'large' | 'row' | 'overflo
 
 beforeAll(async () => {
   const folder = join(root, 'whole');
-  const rows = new LmdbDisk({ folder });
+  const rows = new LmdbDisk({ directory: folder });
   const changes = Array.from({ length: 1_500 }, (_, row) => ({
     key: keyOf(row),
     value: Buffer.alloc(row === 0 ? 70_000 : 100),
@@ -60,7 +60,7 @@ const [DISK, ROWS] = ['lmdb/disk.ts', 'rows.ts'].map(
 const READ = `const { LmdbDisk } = await import(${JSON.stringify(DISK)});
   const { RowView } = await import(${JSON.stringify(ROWS)});
   try {
-    const disk = new LmdbDisk({ folder: process.argv[1] });
+    const disk = new LmdbDisk({ directory: process.argv[1] });
     for (const _pause of disk.checkKeys());
     const all = [...new RowView(disk, []).range(Buffer.of(5), Buffer.of(6))];
     const isWhole = all.length === 1500 && all.every(({ key }, at) => Number(Buffer.from(key).toString("latin1", 1)) === at);
@@ -85,7 +85,7 @@ test.each([
   ['the size of a page', 48, 0],
   ['the flag for encryption', 53, 5],
 ])('a store with a flipped bit in %s is refused before LMDB opens it', (_, offset, bit) => {
-  expect(() => new LmdbDisk({ folder: flipped(offset, bit) })).toThrow('is no file of LMDB');
+  expect(() => new LmdbDisk({ directory: flipped(offset, bit) })).toThrow('is no file of LMDB');
 });
 
 test.each<[string, keyof typeof at, number, number]>([

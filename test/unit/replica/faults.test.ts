@@ -213,7 +213,7 @@ describe('a process killed while it writes', () => {
       let before = 0;
       for (let round = 0; round < 3; round++) {
         const reported = await writeUntilKilled(folder);
-        const store = await openReplica({ folder, identity: IDENTITY });
+        const store = await openReplica({ directory: folder, identity: IDENTITY });
         const { entries: read, sessions, next } = seen(store, 'x');
         // What the process had been told to be durable is still there.
         expect(next).toBeGreaterThanOrEqual(reported);
@@ -266,7 +266,7 @@ describe('the head of a store in LMDB (R4)', () => {
   afterEach(() => rm(folder, { recursive: true }));
 
   test('is written only after its pages are synced', async () => {
-    await (await openReplica({ folder, identity: IDENTITY })).close();
+    await (await openReplica({ directory: folder, identity: IDENTITY })).close();
     expect(hasEarlyHead(folder)).toBe(false);
   });
 
@@ -275,7 +275,7 @@ describe('the head of a store in LMDB (R4)', () => {
     ['that an earlier version wrote and synced is kept (the control)', true, 20],
   ])('%s', async (_, isSynced, next) => {
     const file = join(folder, 'data.mdb');
-    const rows = new LmdbDisk({ folder, rollsBack: true });
+    const rows = new LmdbDisk({ directory: folder, rollsBack: true });
     const earlier = await Replica.open(rows, { identity: IDENTITY, newHash: () => createHash('sha256') });
     const files: Buffer[] = [];
     for (const batch of batchesOf('x', someLog(20), () => 10).slice(0, 2)) {
@@ -291,7 +291,7 @@ describe('the head of a store in LMDB (R4)', () => {
     await writeFile(file, after);
     expect(hasEarlyHead(folder)).toBe(true);
 
-    const store = await openReplica({ folder, identity: IDENTITY });
+    const store = await openReplica({ directory: folder, identity: IDENTITY });
     const found = store.progress('x')?.next;
     await store.close();
     expect([found, hasEarlyHead(folder)]).toEqual([next, false]);

@@ -61,11 +61,11 @@ const isNearlyFull = ({ space }: LmdbDisk): boolean => space.left < space.reserv
     const log = { ...silentLog, warn: (fields: object) => warnings.push((fields as { cause: string }).cause) };
     const config = { cluster: 'c', id: 1, data: join(folder, 'nearly') } as LearnerConfig;
     const data = await Data.open(config, () => undefined, { log, onFatal: () => undefined });
-    data.lookAtSpace();
+    data.checkSpace();
     expect(warnings).toEqual([]);
     fill(1_500_000);
-    data.lookAtSpace();
-    data.lookAtSpace();
+    data.checkSpace();
+    data.checkSpace();
     expect(warnings).toEqual([
       expect.stringMatching(/^the disk is nearly full: 1\.\d of 8\.0 MiB are free in .*nearly$/),
     ]);
@@ -76,7 +76,7 @@ const isNearlyFull = ({ space }: LmdbDisk): boolean => space.left < space.reserv
 
   test('does not shrink its file without space for a copy, gives up when others take that, and goes on', async () => {
     const home = join(folder, 'shrunk');
-    const rows = new LmdbDisk({ folder: home });
+    const rows = new LmdbDisk({ directory: home });
     const row = (i: number, value?: Uint8Array): Change => ({ key: Uint8Array.of(9, i), value });
     await rows.commit([1, 2, 3].map((i) => row(i, Buffer.alloc(300_000, i))));
     await rows.commit([row(1), row(2)]);
@@ -97,7 +97,7 @@ const isNearlyFull = ({ space }: LmdbDisk): boolean => space.left < space.reserv
   test('waits, tells why, and applies all in order once there is space', async () => {
     const told: (string | undefined)[] = [];
     const store = await openReplica({
-      folder: join(folder, 'a'),
+      directory: join(folder, 'a'),
       identity: IDENTITY,
       onFull: (why) => told.push(why),
     });
@@ -119,7 +119,7 @@ const isNearlyFull = ({ space }: LmdbDisk): boolean => space.left < space.reserv
   });
 
   test('saves a change of more rows than the disk has pages, because no page is written twice', async () => {
-    const rows = new LmdbDisk({ folder: join(folder, 'many') });
+    const rows = new LmdbDisk({ directory: join(folder, 'many') });
     const changes = Array.from({ length: 5_000 }, (_, i) => ({
       key: Buffer.from(`row ${i}`),
       value: Buffer.from('x'),
@@ -132,7 +132,7 @@ const isNearlyFull = ({ space }: LmdbDisk): boolean => space.left < space.reserv
 
   test('says that the disk is full, and keeps what it has, if a transaction needs more than it seemed to (R4)', async () => {
     const data = join(folder, 'long');
-    const before = new LmdbDisk({ folder: data });
+    const before = new LmdbDisk({ directory: data });
     await before.commit([{ key: Buffer.from('kept'), value: Buffer.from('x') }]);
     await before.close();
     // Twice their bytes would fit, but long keys that come in descending order get a page each, and as many inner ones.
@@ -141,12 +141,12 @@ const isNearlyFull = ({ space }: LmdbDisk): boolean => space.left < space.reserv
     const module = new URL('../../../shared/replica/lmdb/disk.ts', import.meta.url);
     const script = `const { LmdbDisk } = await import(${JSON.stringify(module)});
       const keys = Array.from({ length: 480 }, (_, i) => Buffer.from(String(2000 - i).padEnd(1900, 'k')));
-      await new LmdbDisk({ folder: process.argv[1] })
+      await new LmdbDisk({ directory: process.argv[1] })
         .commit(keys.map((key) => ({ key, value: Buffer.alloc(40) })))
         .catch(({ message, cause }) => console.log(cause === undefined ? 'not begun' : message));`;
     const { stdout } = spawnSync(process.execPath, ['--input-type=module', '-e', script, data], { encoding: 'utf8' });
     expect(stdout).toContain('the disk is full');
-    const after = new LmdbDisk({ folder: data });
+    const after = new LmdbDisk({ directory: data });
     expect(Array.from(after.all(), ({ key, value }) => [Buffer.from(key).toString(), value.length])).toEqual([
       ['kept', 1],
     ]);
@@ -157,7 +157,7 @@ const isNearlyFull = ({ space }: LmdbDisk): boolean => space.left < space.reserv
   test.each([100_000, 50])(
     'is nearly full in time while a snapshot keeps the pages that writes of %i bytes free, and not afterwards',
     async (bytes) => {
-      const rows = new LmdbDisk({ folder: join(folder, 'kept') });
+      const rows = new LmdbDisk({ directory: join(folder, 'kept') });
       const write = (value?: Buffer): Promise<void> => rows.commit([{ key: Buffer.from('k'), value }]);
       // The file has free pages before the snapshot begins.
       await write(Buffer.alloc(2_000_000));
@@ -203,7 +203,7 @@ const isNearlyFull = ({ space }: LmdbDisk): boolean => space.left < space.reserv
   );
 
   test('does not count on pages that a snapshot still reads', async () => {
-    const rows = new LmdbDisk({ folder: join(folder, 'read') });
+    const rows = new LmdbDisk({ directory: join(folder, 'read') });
     const keys = Array.from({ length: 30 }, (_, i) => Buffer.from(`row ${i}`));
     await rows.commit(keys.map((key) => ({ key, value: Buffer.alloc(100_000) })));
     const snapshot = rows.snapshot();
@@ -217,7 +217,7 @@ const isNearlyFull = ({ space }: LmdbDisk): boolean => space.left < space.reserv
   });
 
   test('says that the disk is nearly full while there is still room to delete something, and not after that', async () => {
-    const rows = new LmdbDisk({ folder: join(folder, 'nearly') });
+    const rows = new LmdbDisk({ directory: join(folder, 'nearly') });
     const keys: Buffer[] = [];
     expect(isNearlyFull(rows)).toBe(false);
     while (!isNearlyFull(rows)) {
@@ -234,7 +234,7 @@ const isNearlyFull = ({ space }: LmdbDisk): boolean => space.left < space.reserv
     execFileSync('mount', ['-t', 'tmpfs', '-o', 'size=0', 'none', sizeless]);
     try {
       expect(statfsSync(sizeless).blocks).toBe(0);
-      const store = await openReplica({ folder: join(sizeless, 'a'), identity: IDENTITY });
+      const store = await openReplica({ directory: join(sizeless, 'a'), identity: IDENTITY });
       await applyAll(
         store,
         batchesOf('x', someLog(20), () => 20),
@@ -251,7 +251,7 @@ const isNearlyFull = ({ space }: LmdbDisk): boolean => space.left < space.reserv
     const small = mkdtempSync(join(tmpdir(), 'synod-files-'));
     execFileSync('mount', ['-t', 'tmpfs', '-o', 'size=64m,nr_inodes=3', 'none', small]);
     try {
-      await expect(openReplica({ folder: join(small, 'a'), identity: IDENTITY })).rejects.toThrow(
+      await expect(openReplica({ directory: join(small, 'a'), identity: IDENTITY })).rejects.toThrow(
         /cannot be opened: the file system has no room for more files \(inodes\), although it has space: \d are left/,
       );
     } finally {
@@ -262,7 +262,7 @@ const isNearlyFull = ({ space }: LmdbDisk): boolean => space.left < space.reserv
 
   test('fails with that reason where nobody waits, and is not begun without space', async () => {
     mkdirSync(join(folder, 'b'));
-    const store = await openReplica({ folder: join(folder, 'b'), identity: IDENTITY });
+    const store = await openReplica({ directory: join(folder, 'b'), identity: IDENTITY });
     fill();
     await expect(
       applyAll(
@@ -271,7 +271,7 @@ const isNearlyFull = ({ space }: LmdbDisk): boolean => space.left < space.reserv
       ),
     ).rejects.toThrow(/could not be written: the disk is full/);
     await store.close();
-    await expect(openReplica({ folder: join(folder, 'c'), identity: IDENTITY })).rejects.toThrow(
+    await expect(openReplica({ directory: join(folder, 'c'), identity: IDENTITY })).rejects.toThrow(
       /cannot be opened: the disk is full/,
     );
     // A page without a block would end the process when many readers come.

@@ -13,8 +13,8 @@ test('damage to the rows of roster and configuration changes nothing for a learn
   const knownTo = ({ known }: Replica): unknown[] => [known.roster(), known.later()];
   const [roster, later] = [rosterOf(firstOf()), nextOf(firstOf(), [1, 2, 4])];
   const writer = await open();
-  writer.known.keepRoster(roster);
-  writer.known.keepLater(later);
+  writer.known.setRoster(roster);
+  writer.known.setConfiguration(later);
   await writer.save();
   const reader = await open();
   knownTo(reader);

@@ -211,7 +211,7 @@ describe('a log with a state machine', () => {
       store,
       batchesOf('counters', logOf(someCommands(300)), () => 50),
     );
-    store.keep('counters', { below: 256 });
+    store.retain('counters', { below: 256 });
     while (store.sweep(100)) await store.save();
     const { header, rows } = copyOf(store, 'counters');
     expect(rows.filter(({ kind }) => kind === MACHINE_KEY).length).toBeGreaterThan(10);
@@ -679,7 +679,7 @@ describe('an error between the rows of a command and the progress of its log', (
       batchesOf('x', someLog(300), () => 90, 210),
     );
     jest.spyOn(Sessions.prototype, 'exportSession').mockReturnValueOnce(Uint8Array.of(1)).mockImplementation(fail);
-    expect(() => store.keep('x', { below: 256 })).toThrow('no memory');
+    expect(() => store.retain('x', { below: 256 })).toThrow('no memory');
     await expectSoundAfterRestart(store, disk);
   });
 });

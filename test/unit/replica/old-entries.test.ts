@@ -42,7 +42,7 @@ async function damaged(isHit: Hit, { log = LOG, below = 0, isGone = false } = {}
     store,
     batchesOf(log, entries.slice(0, SLOTS), () => 10),
   );
-  store.keep(log, { below });
+  store.retain(log, { below });
   await store.close();
   disk.damage((key, value) => (isHit(key) ? (isGone ? undefined : Buffer.alloc(0)) : value));
   return openOn(disk);

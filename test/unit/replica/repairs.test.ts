@@ -82,7 +82,7 @@ describe('dropped entries', () => {
     );
     const half = Math.round(bytesIn(store) / 2);
     const keepHalf = (): number => {
-      store.keep('plain', { below: 0, bytes: half });
+      store.retain('plain', { below: 0, bytes: half });
       return store.progress('plain')?.first ?? 0;
     };
     const first = keepHalf();
@@ -103,9 +103,9 @@ describe('dropped entries', () => {
       store,
       batchesOf('plain', entries, () => 1_000),
     );
-    store.keep('plain', { below: 0, bytes: 1 });
+    store.retain('plain', { below: 0, bytes: 1 });
     await store.save();
-    store.keep('plain', { below: 0, bytes: 1 });
+    store.retain('plain', { below: 0, bytes: 1 });
     expect([store.progress('plain')?.first, store.unsavedBytes]).toEqual([2_000, 0]);
   });
 
@@ -122,7 +122,7 @@ describe('dropped entries', () => {
     store = await openOn(disk);
     expect(bytesIn(store)).toBe(bytes);
     atOnce(store.load('plain'));
-    store.keep('plain', { below: 2_000 });
+    store.retain('plain', { below: 2_000 });
     while (store.sweep(1_000)) await store.save();
     await store.close();
     store = await openOn(disk);
@@ -144,7 +144,7 @@ test('limits for a log that turns out to be damaged stop that log, and say so (R
   store = await openOn(disk);
   const stopped: string[] = [];
   onEvent(store, 'stopped', ({ stopped: { log } }) => stopped.push(log));
-  expect(store.keep('plain', { below: 2_900 })).toBe(false);
+  expect(store.retain('plain', { below: 2_900 })).toBe(false);
   atOnce(store.load('plain'));
   expect(stopped).toEqual(['plain']);
 });

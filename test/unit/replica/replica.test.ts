@@ -693,10 +693,10 @@ describe.each(HOMES)('a replica in $name', ({ make }) => {
       batchesOf('x', entries.slice(0, 1200), () => 50),
     );
     const { bytes: before = 0 } = store.progress('x') ?? {};
-    store.keep('x', { below: 600 });
+    store.retain('x', { below: 600 });
     expect(store.progress('x')?.first).toBe(600);
     // What is needed to load the log stays.
-    store.keep('x', { below: 1_190 });
+    store.retain('x', { below: 1_190 });
     expect(store.progress('x')?.first).toBe(1_024);
     while (store.sweep(5)) await store.save();
     expect(() => store.read('x', 1_023, EVERYTHING)).toThrow(/begins at slot 1024 here; slot 1023 was asked for/);
@@ -722,7 +722,7 @@ describe.each(HOMES)('a replica in $name', ({ make }) => {
         batchesOf('x', entries.slice(0, count), () => 50),
       );
     await apply(store, 1_200);
-    store.keep('x', { below: 1_000 });
+    store.retain('x', { below: 1_000 });
     const other = await spare.open();
     await apply(other, 1_500);
     await takeCopy(store, copyOf(other, 'x'));
@@ -743,17 +743,17 @@ describe.each(HOMES)('a replica in $name', ({ make }) => {
       batchesOf('x', someLog(2_000), () => 10),
     );
     const { bytes = 0 } = store.progress('x') ?? {};
-    store.keep('x', { below: 0, slots: 2_000, bytes });
+    store.retain('x', { below: 0, slots: 2_000, bytes });
     expect(store.progress('x')?.first).toBe(0);
-    store.keep('x', { below: 0, slots: 1_500 });
+    store.retain('x', { below: 0, slots: 1_500 });
     expect(store.progress('x')?.first).toBe(500);
     while (store.sweep(1_000)) await store.save();
-    store.keep('x', { below: 0, bytes: bytes / 2 });
+    store.retain('x', { below: 0, bytes: bytes / 2 });
     while (store.sweep(1_000)) await store.save();
     const half = store.progress('x');
     expect(half?.bytes).toBeLessThanOrEqual(bytes / 2);
     expect(half?.bytes).toBeGreaterThan(bytes / 2 - 1_000);
-    store.keep('x', { below: 0, bytes: bytes / 2 });
+    store.retain('x', { below: 0, bytes: bytes / 2 });
     expect(store.progress('x')).toEqual(half);
   });
 });

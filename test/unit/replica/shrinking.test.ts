@@ -42,7 +42,7 @@ beforeEach(async () => {
   folder = join(root, 'store');
   onReplaced = () => undefined;
   model = new Map();
-  rows = new LmdbDisk({ folder, onReplaced: () => onReplaced() });
+  rows = new LmdbDisk({ directory: folder, onReplaced: () => onReplaced() });
   await write(Array.from({ length: 600 }, (_, i) => [i, Buffer.alloc(40_000, `value ${i}.`)]));
   await write(Array.from({ length: 600 }, (_, i) => [i, undefined] as const).filter(([i]) => i % 3 > 0));
 });
@@ -77,7 +77,7 @@ test('a crash at any step leaves all that was committed, and the next start remo
   expect(bytes()).toBeLessThan(before * 0.4);
   expect(crashes.length).toBeGreaterThanOrEqual(6);
   for (const each of crashes) {
-    const again = new LmdbDisk({ folder: each.at });
+    const again = new LmdbDisk({ directory: each.at });
     expect(shown(checked(again).range(...ALL))).toEqual(each.rows);
     expect(readdirSync(each.at)).toEqual(['data.mdb', 'lock.mdb']);
     await again.close();
@@ -123,7 +123,7 @@ test('a store that is closed meanwhile keeps its old file', async () => {
     code: 'CANCELLED',
   });
   expect(readdirSync(folder)).toEqual(['data.mdb', 'lock.mdb']);
-  rows = new LmdbDisk({ folder });
+  rows = new LmdbDisk({ directory: folder });
   expect(shown(checked(rows).range(...ALL))).toEqual(expected());
 });
 
@@ -131,7 +131,7 @@ async function damage(from: string, to: string): Promise<void> {
   await rows.close();
   const file = join(folder, 'data.mdb');
   writeFileSync(file, readFileSync(file, 'latin1').replaceAll(from, to), 'latin1');
-  rows = new LmdbDisk({ folder });
+  rows = new LmdbDisk({ directory: folder });
 }
 
 test('a damaged value gets no new checksum', async () => {

@@ -79,7 +79,7 @@ export const HOMES: readonly { readonly name: string; readonly make: () => Promi
     make: async () => {
       const folder = await mkdtemp(join(tmpdir(), 'synod-store-'));
       return {
-        open: (options) => openReplica({ folder, identity: IDENTITY, ...options }),
+        open: (options) => openReplica({ directory: folder, identity: IDENTITY, ...options }),
         readByOthers: async () => (await readReplica(folder)).close(),
         remove: () => rm(folder, { recursive: true }),
       };

@@ -5,7 +5,7 @@ import { openReplica } from '../../../shared/replica/lmdb/open.ts';
 import { IDENTITY, batchesOf, someLog } from './support.ts';
 
 const folder = process.argv[2] ?? '';
-const store = await openReplica({ folder, identity: IDENTITY, saveSlots: 500 });
+const store = await openReplica({ directory: folder, identity: IDENTITY, saveSlots: 500 });
 const batches = batchesOf('x', someLog(60_000), () => 150, store.progress('x')?.next ?? 0);
 // On a busy machine the signal may come late, and the next two starts need work, too.
 for (const batch of batches.slice(0, 130)) {

@@ -78,7 +78,7 @@ export function gateway(
     if (exchange.method !== 'POST') return refusal(501, 12, 'Method Not Allowed');
     const source = sourceFor(exchange, method.path);
     const body = await exchange.body(source, BODY_BYTES_MAX);
-    const messages = await scheduler.run('client', source, messagesOf(method, body));
+    const messages = await scheduler.run('client', source, parseMessages(method, body));
     if (!exchange.isClosed) new HttpCall(exchange, method, route.kind !== 'single').begin(route, messages);
     return undefined;
   };
@@ -119,7 +119,7 @@ function refusing(handler: Handler): Handler {
 /**
  * Converts a request body to protobuf messages. The body is one JSON value, or several in a row for a streaming method.
  */
-function* messagesOf(method: JsonMethod, body: Buffer): Steps<Buffer[]> {
+function* parseMessages(method: JsonMethod, body: Buffer): Steps<Buffer[]> {
   const messages: Buffer[] = [];
   for (const text of valuesIn(body.toString())) {
     messages.push(Buffer.from(method.read(parseExactly(text))));

@@ -91,7 +91,7 @@ export class HttpCall implements ServedCall {
       listener.onEnd();
     };
     this.#waiting = [...messages.map((message) => () => void listener.onMessage(message)), end];
-    this.#hand();
+    this.#deliver();
   }
 
   /** Does nothing: the HTTP headers are sent together with the first message. */
@@ -101,7 +101,7 @@ export class HttpCall implements ServedCall {
 
   respond(message: Buffer): void {
     if (!this.#reserve(message.length)) return;
-    const body = this.#jsonOf(message);
+    const body = this.#toJson(message);
     this.#reserved?.release();
     if (body === undefined) return;
     this.#exchange.send({ type: JSON_TYPE, body });
@@ -110,7 +110,7 @@ export class HttpCall implements ServedCall {
 
   /** Sends one message of a stream, as one line of JSON. */
   write(message: Buffer, onSent?: () => void): void {
-    const line = this.#jsonOf(message, '{"result":', '}\n');
+    const line = this.#toJson(message, '{"result":', '}\n');
     if (line === undefined) return;
     this.#beginStream();
     this.#exchange.write(line, onSent);
@@ -153,7 +153,7 @@ export class HttpCall implements ServedCall {
    * Converts a response to JSON. Returns undefined if the call has ended, or fails here because the message is too
    * large.
    */
-  #jsonOf(message: Buffer, before = '', after = ''): Buffer | undefined {
+  #toJson(message: Buffer, before = '', after = ''): Buffer | undefined {
     if (this.#isDone || !this.#fits(message.length)) return undefined;
     try {
       return Buffer.concat([Buffer.from(before), ...this.#method.write(message), Buffer.from(after)]);
@@ -187,10 +187,10 @@ export class HttpCall implements ServedCall {
 
   resume(): void {
     this.#isPaused = false;
-    this.#hand();
+    this.#deliver();
   }
 
-  #hand(): void {
+  #deliver(): void {
     while (!this.#isPaused && !this.#isDone) {
       const next = this.#waiting.shift();
       if (next === undefined) return;
@@ -208,7 +208,7 @@ export class HttpCall implements ServedCall {
 
 /** Builds an error response in the format of etcd's gateway. */
 export function refusal(status: number, code: number, message: string, isStream = false): Page {
-  const said = { code, message: message.slice(0, MESSAGE_LENGTH_MAX), details: [] };
-  const body = JSON.stringify(isStream ? { error: said } : { ...said, error: said.message });
+  const error = { code, message: message.slice(0, MESSAGE_LENGTH_MAX), details: [] };
+  const body = JSON.stringify(isStream ? { error } : { ...error, error: error.message });
   return { code: status, type: JSON_TYPE, body };
 }

@@ -26,7 +26,7 @@ const known = new Map<DescMessage, readonly (Field | undefined)[]>();
  * Converts an encoded message to JSON buffers. `bytes` must come from the generated encoder, which omits default values
  * and keeps a list's items adjacent.
  */
-export function jsonOf(message: DescMessage, bytes: Uint8Array): Buffer[] {
+export function encodeAsJson(message: DescMessage, bytes: Uint8Array): Buffer[] {
   const to = new Pieces(Math.min(PIECE_BYTES, 256 + 3 * bytes.length));
   const buffer = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
   writeMessage(message, buffer, new BinaryReader(bytes), bytes.length, to);

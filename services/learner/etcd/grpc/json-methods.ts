@@ -6,8 +6,8 @@ import { DESCRIPTORS } from '../../../../shared/wire/gen-store/etcd/descriptors.
 import * as election from '../../../../shared/wire/gen-store/etcd/election.ts';
 import * as lock from '../../../../shared/wire/gen-store/etcd/lock.ts';
 import * as rpc from '../../../../shared/wire/gen-store/etcd/rpc.ts';
-import { jsonOf } from './json-answer.ts';
-import { bytesOf } from './json-request.ts';
+import { encodeAsJson } from './json-answer.ts';
+import { encodeJsonRequest } from './json-request.ts';
 
 export interface JsonMethod {
   /** The method's gRPC path. */
@@ -25,7 +25,11 @@ function method({ path }: { readonly path: string }): JsonMethod {
   const [, service = '', name] = path.split('/');
   const found = registry.getService(service)?.methods.find((each) => each.name === name);
   if (found === undefined) throw new Error(`${path} has no descriptor: run npm run gen`);
-  return { path, read: (json) => bytesOf(found.input, json), write: (bytes) => jsonOf(found.output, bytes) };
+  return {
+    path,
+    read: (json) => encodeJsonRequest(found.input, json),
+    write: (bytes) => encodeAsJson(found.output, bytes),
+  };
 }
 
 export const METHODS: ReadonlyMap<string, JsonMethod> = new Map([

@@ -28,7 +28,7 @@ export function parseExactly(text: string): JsonValue {
 }
 
 /** Encodes the result of `parseExactly` as a protobuf request. Throws if it does not match the descriptor. */
-export function bytesOf(request: DescMessage, json: JsonValue): Uint8Array {
+export function encodeJsonRequest(request: DescMessage, json: JsonValue): Uint8Array {
   return toBinary(request, fromJson(request, knownFields(request, json)));
 }
 

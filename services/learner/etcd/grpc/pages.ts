@@ -30,7 +30,7 @@ const READY: Checks = {
   non_learner: 'alive',
 };
 
-export function pagesOf(store: ServedStore, metrics: Metrics): Pages {
+export function monitoringPages(store: ServedStore, metrics: Metrics): Pages {
   const json = (body: object): Page => ({ type: 'application/json', body: JSON.stringify(body) });
   const health = (reason: string): Page => ({
     ...json({ health: String(reason === ''), reason }),

@@ -5,7 +5,7 @@ import { DEFAULT_STORE, isPrivate, LIMIT_FIELDS } from '../../../../shared/machi
 import type { StoreEntry } from '../../../../shared/machine/stores.ts';
 import type { LearnerNode } from '../../node.ts';
 import { Compactor } from '../compactor.ts';
-import type { Seen } from '../compactor.ts';
+import type { RevisionSample } from '../compactor.ts';
 import { StoreNode } from '../node.ts';
 import { hostPortText, urlAbove } from '../../../../shared/process/config/values.ts';
 import type { ListenUrl } from '../../../../shared/process/config/values.ts';
@@ -23,7 +23,7 @@ import { gateway } from './gateway.ts';
 import { listedStores, unlessDeleted } from '../store-list.ts';
 import type { StoreStatus } from '../maintenance.ts';
 import { learnerNamed, OwnMember } from '../own-member.ts';
-import { pagesOf } from './pages.ts';
+import { monitoringPages } from './pages.ts';
 import { hashToId, storeIdOf } from '../../../../shared/host/store-ids.ts';
 import { ServedStore } from '../served-store.ts';
 import type { Renewing, ServedPorts, StoreSettings } from '../served-store.ts';
@@ -38,7 +38,7 @@ export interface StorePorts {
   /** Returns the ids of the other learners that are connected. */
   readonly others: () => readonly number[];
   /** Returns a message if this learner lacks a quorum of acceptors, and otherwise undefined. */
-  readonly deafness: () => string | undefined;
+  readonly whyNoQuorum: () => string | undefined;
   /** If set, leases age only through `StoreNode.advance`, not in real time. */
   readonly virtualTime?: VirtualTime | undefined;
 }
@@ -74,7 +74,7 @@ export class StoreServer {
   #url: string | undefined;
   #isPublishing = false;
   #isStopped = false;
-  readonly #seen: Seen[] = [];
+  readonly #revisionSamples: RevisionSample[] = [];
   #stopCompacting = (): void => undefined;
 
   constructor(config: LearnerConfig, ports: SharedPorts, entry: StoreEntry) {
@@ -99,14 +99,14 @@ export class StoreServer {
       tracer: host.tracer,
       hasVirtualTime: ports.virtualTime !== undefined,
     });
-    const usualId = (learner: number): bigint => hashToId(`${config.cluster} learner ${learner}`);
+    const defaultId = (learner: number): bigint => hashToId(`${config.cluster} learner ${learner}`);
     this.#store = new ServedStore(
       storeNode,
-      { member: usualId(config.id), cluster: storeIdOf(config.cluster, storeNode.log) },
+      { member: defaultId(config.id), cluster: storeIdOf(config.cluster, storeNode.log) },
       this.#settings(),
       ports,
     );
-    this.#own = new OwnMember(this.#store, config.id, usualId, host.log);
+    this.#own = new OwnMember(this.#store, config.id, defaultId, host.log);
   }
 
   get node(): StoreNode {
@@ -244,7 +244,7 @@ export class StoreServer {
   ): Promise<RunningServer[]> {
     const { host } = this.#ports;
     const [callCounts, tenant] = [this.#callCounts, this.node.log];
-    const pages = pagesOf(
+    const pages = monitoringPages(
       this.#store,
       withEtcdSeries(host.metrics, this.#store, this.#status, callCounts, !isPrivate(this.#entry)),
     );
@@ -337,12 +337,12 @@ export class StoreServer {
     const entry = this.#entry;
     const { keepMs, keepRevisions } = entry;
     this.#stopCompacting();
-    const kept = {
+    const limits = {
       ms: keepMs ?? this.#config['store.keep.time'],
       revisions: keepRevisions ?? this.#config['store.keep.revisions'],
       isCurrent: () => this.#isCurrent(entry),
     };
-    this.#stopCompacting = new Compactor(this.node, this.#ports.host.clock, kept, this.#seen).start();
+    this.#stopCompacting = new Compactor(this.node, this.#ports.host.clock, limits, this.#revisionSamples).start();
   }
 
   /**

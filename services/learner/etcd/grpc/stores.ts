@@ -16,7 +16,7 @@ import { storeLog, storeNumber } from '../../../../shared/kv/log.ts';
 import type { StoreAddress } from '../../../../shared/wire/gen/synod/v1/learner_service.ts';
 import type { LearnerConfig } from '../../config.ts';
 import type { Gauges } from '../../metrics.ts';
-import { reused } from '../../reused.ts';
+import { cachedWhileBehind } from '../../reused.ts';
 import { presentClaims } from './claims.ts';
 import type { Claim } from './claims.ts';
 import { nodeCryptography } from './cryptography.ts';
@@ -135,7 +135,7 @@ export class Stores {
     this.#unlisten = node.waiting.listen(STORES_LOG, () => {
       void this.#update(listen);
     });
-    const lacking = reused(
+    const lacking = cachedWhileBehind(
       () => node.missing.all().filter((log) => storeNumber(log) !== undefined),
       node.machine,
       host.clock,

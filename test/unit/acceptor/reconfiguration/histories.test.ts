@@ -360,7 +360,7 @@ describe('13: the new disk is refused', () => {
     const known = new KnownAcceptors(rows);
     known.remember(3, OLD);
     const second = await cluster.replace(3);
-    if (doesForget) known.keepLater(second);
+    if (doesForget) known.setConfiguration(second);
     try {
       cluster.own(3).core!.membership.admitLearner({
         learner: 1,

@@ -5,7 +5,7 @@
 import { describe, expect, test } from '@jest/globals';
 import { packIds } from '../../../../shared/kv/leases.ts';
 import { Compactor } from '../../../../services/learner/etcd/compactor.ts';
-import type { Kept, Seen } from '../../../../services/learner/etcd/compactor.ts';
+import type { HistoryLimits, RevisionSample } from '../../../../services/learner/etcd/compactor.ts';
 import { PutRequest } from '../../../../shared/wire/gen-store/etcd/rpc.ts';
 import { ManualClock } from '../../../support/manual-clock.ts';
 import { Prng } from '../../../support/prng.ts';
@@ -196,7 +196,7 @@ test('what was compacted is swept while others write without a pause, also by le
 });
 
 describe('old revisions', () => {
-  const compacted = async (kept: Kept): Promise<number[]> => {
+  const compacted = async (kept: HistoryLimits): Promise<number[]> => {
     const world = new World(1);
     const learner = await world.start(1);
     await world.pass(500);
@@ -221,7 +221,7 @@ describe('old revisions', () => {
   });
 
   /** Writes once a minute. Each minute has a new compactor, as after a change of the store's limits. */
-  const afterChanges = async (ms: number, seen: () => Seen[], writes = 4): Promise<number> => {
+  const afterChanges = async (ms: number, seen: () => RevisionSample[], writes = 4): Promise<number> => {
     const world = new World(1);
     const { node } = await world.start(1);
     await world.pass(500);
@@ -236,13 +236,13 @@ describe('old revisions', () => {
   };
 
   test('keep their age if the next compactor gets the notes of the last one', async () => {
-    const seen: Seen[] = [];
+    const seen: RevisionSample[] = [];
     // Revision 4 was written two minutes before the end, and 5 only one.
     expect([await afterChanges(100_000, () => seen), await afterChanges(100_000, () => [])]).toEqual([4, -1]);
   });
 
   test('are noted less often if they are kept for long, and not at all while the store is idle', async () => {
-    const [hour, year, idle]: [Seen[], Seen[], Seen[]] = [[], [], []];
+    const [hour, year, idle]: [RevisionSample[], RevisionSample[], RevisionSample[]] = [[], [], []];
     await afterChanges(3_600_000, () => hour);
     await afterChanges(3_600_000, () => idle, 1);
     await afterChanges(365 * 24 * 3_600_000, () => year);

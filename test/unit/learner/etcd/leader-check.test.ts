@@ -83,7 +83,7 @@ test('without a quorum streams end within four seconds, and new ones are refused
   world.hasQuorum = false;
   await pass(4_000);
   expect(stream.error).toMatchObject({ text: 'no leader' });
-  expect(watch).toThrow(expect.objectContaining({ said: 'etcdserver: no leader' }));
+  expect(watch).toThrow(expect.objectContaining({ etcdText: 'etcdserver: no leader' }));
   world.hasQuorum = true;
   expect(watch().ending).toBeUndefined();
 });
@@ -94,6 +94,6 @@ test('calls are refused at once only after a question has found no quorum, and o
   world.hasQuorum = false;
   expect(() => ask(WANTS)).not.toThrow();
   await pass(3_000);
-  expect(() => ask(WANTS)).toThrow(expect.objectContaining({ said: 'etcdserver: no leader', outcome: 'none' }));
+  expect(() => ask(WANTS)).toThrow(expect.objectContaining({ etcdText: 'etcdserver: no leader', outcome: 'none' }));
   expect(ask).not.toThrow();
 });

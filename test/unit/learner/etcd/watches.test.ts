@@ -2,7 +2,7 @@
 import { describe, expect, jest, test } from '@jest/globals';
 import type { Permit } from '../../../../shared/base/budget.ts';
 import { SynodError } from '../../../../shared/base/errors.ts';
-import { ByBounds } from '../../../../services/learner/etcd/by-bounds.ts';
+import { IntervalTree } from '../../../../services/learner/etcd/by-bounds.ts';
 import { Watches } from '../../../../services/learner/etcd/watches.ts';
 import type { Watcher } from '../../../../services/learner/etcd/watches.ts';
 import { Damage } from '../../../../shared/replica/damage.ts';
@@ -444,7 +444,7 @@ test('a change does not look at watches of other keys, and they go on from it wh
 
 test('the search by bounds finds what a look at each would find, in the same order', () => {
   const prng = new Prng(1);
-  const index = new ByBounds<Bounds>((bounds) => bounds);
+  const index = new IntervalTree<Bounds>((bounds) => bounds);
   const all: Bounds[] = [];
   for (let step = 0; step < 2_000; step++) {
     if (prng.below(10) < (step < 1_000 ? 7 : 3)) {
@@ -472,7 +472,7 @@ test('an item comes and goes without a look at the bytes of the bounds of others
         return Reflect.get(bytes, name);
       },
     });
-  const index = new ByBounds<Bounds>((bounds) => bounds);
+  const index = new IntervalTree<Bounds>((bounds) => bounds);
   for (let last = 0; last < 30; last++) index.add({ from: counted(last), below: counted(last + 1) });
   const short = { from: Uint8Array.of(), below: Uint8Array.of(0) };
   looks = 0;
