@@ -4,7 +4,7 @@ import { SynodError } from '../../shared/base/errors.ts';
 import { isProbeLog } from '../../shared/base/limits.ts';
 import type { Timing } from '../../shared/base/timing.ts';
 import type { LearnerNode } from './node.ts';
-import { cachedWhileBehind } from './reused.ts';
+import { cachedWhileBehind } from './cached-while-behind.ts';
 
 /** A learner with more missing slots than this counts as catching up, and is not ready. */
 const LAG_SLOTS_MAX = 100_000;

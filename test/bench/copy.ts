@@ -8,7 +8,7 @@ import { counters } from '../../shared/machine/counters.ts';
 import { encodeEntry } from '../../shared/machine/entry.ts';
 import type { Entry } from '../../shared/machine/entry.ts';
 import { encodeJson } from '../../shared/machine/json.ts';
-import { COPY_LIMITS } from '../../services/learner/copy/taking.ts';
+import { COPY_LIMITS } from '../../services/learner/copy/receive.ts';
 import { openReplica } from '../../shared/replica/lmdb/open.ts';
 import { inParts } from '../../shared/replica/copies.ts';
 import type { Replica } from '../../shared/replica/replica.ts';

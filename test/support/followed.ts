@@ -9,7 +9,7 @@ import type { FollowedLog } from '../../services/learner/followed-log.ts';
 import { Follower } from '../../services/backup/follower.ts';
 import type { FollowerSettings } from '../../services/backup/follower.ts';
 import type { Learner } from '../../services/backup/learner.ts';
-import { COPY_LIMITS } from '../../services/learner/copy/taking.ts';
+import { COPY_LIMITS } from '../../services/learner/copy/receive.ts';
 import { CopySource } from '../../services/learner/copy/source.ts';
 import { MemoryDisk, openMemoryReplica } from '../../services/local/embedded/memory-replica.ts';
 import type { Target } from '../../shared/backup/target.ts';

@@ -7,8 +7,8 @@ import type { Log } from '../../../shared/base/log.ts';
 import { Parts } from '../../../shared/replica/parts.ts';
 import type { Copy, CopyQuery } from '../../../shared/replica/parts.ts';
 import type { CopyAttempts, FollowedLog } from '../followed-log.ts';
-import { receiveBatches, receiveRows } from './taking.ts';
-import type { ReceivingNode } from './taking.ts';
+import { receiveBatches, receiveRows } from './receive.ts';
+import type { ReceivingNode } from './receive.ts';
 
 /** The form in which a log was copied: `chosen` for batches of entries, `snapshot` for rows. */
 export type Outcome = 'chosen' | 'snapshot';

@@ -12,8 +12,8 @@ import { addRows } from '../../../shared/replica/parts.ts';
 import type { CopyPart, CopyQuery } from '../../../shared/replica/parts.ts';
 import type { Stopped } from '../../../shared/replica/types.ts';
 import { writeBallot } from '../../../shared/wire/codec/fields.ts';
-import { STALL_MS } from './taking.ts';
-import type { ReceivingNode } from './taking.ts';
+import { STALL_MS } from './receive.ts';
+import type { ReceivingNode } from './receive.ts';
 
 export interface CopyRequest extends CopyQuery {
   /** The newest row layout that the receiver understands, or 0 if it accepts only batches. */

@@ -13,7 +13,7 @@ import type { Answering } from '../../../shared/base/answers.ts';
 import { SynodError } from '../../../shared/base/errors.ts';
 import type { Steps } from '../../../shared/kv/steps.ts';
 import { Damage, ReplicaDamage } from '../../../shared/replica/damage.ts';
-import { IntervalTree } from './by-bounds.ts';
+import { IntervalTree } from './interval-tree.ts';
 import { logStopped } from './errors.ts';
 import { History } from './history.ts';
 

@@ -1,7 +1,7 @@
 /** Copies of logs between learners, as gRPC streams. */
 import { SynodError } from '../../../shared/base/errors.ts';
 import type { Copy, CopyPart, CopyQuery } from '../../../shared/replica/parts.ts';
-import { STALL_MS } from '../copy/taking.ts';
+import { STALL_MS } from '../copy/receive.ts';
 import type { LearnerNode } from '../node.ts';
 import { COPY_LAYOUT } from '../../../shared/replica/copies.ts';
 import { realClock, within } from '../../../shared/process/clock.ts';

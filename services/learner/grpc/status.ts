@@ -21,7 +21,7 @@ import type { LoadedMachines } from '../../../shared/host/own-machines.ts';
 import type { Stores } from '../etcd/grpc/stores.ts';
 import type { Peers } from './peers.ts';
 import type { ProposerLinks } from './proposers.ts';
-import { cachedWhileBehind } from '../reused.ts';
+import { cachedWhileBehind } from '../cached-while-behind.ts';
 import type { Subscriptions } from '../serve/subscriptions.ts';
 
 export interface StatusOptions extends LoadedMachines {

@@ -11,7 +11,7 @@ import type { Retention as Limits, RetentionList } from '../../../shared/machine
 import type { Replica } from '../../../shared/replica/replica.ts';
 import type { Barrier } from '../barrier.ts';
 import type { CopySource } from '../copy/source.ts';
-import type { CopyLimits } from '../copy/taking.ts';
+import type { CopyLimits } from '../copy/receive.ts';
 import type { FollowedLogs } from '../followed-logs.ts';
 import type { EndedLogs } from './ended.ts';
 

@@ -3,7 +3,7 @@ import { createHash } from 'node:crypto';
 import { expect, test } from '@jest/globals';
 import { Copier } from '../../../services/learner/copy/copier.ts';
 import type { CopierPorts } from '../../../services/learner/copy/copier.ts';
-import type { ReceivingNode } from '../../../services/learner/copy/taking.ts';
+import type { ReceivingNode } from '../../../services/learner/copy/receive.ts';
 import { FollowedLog } from '../../../services/learner/followed-log.ts';
 import { SynodError } from '../../../shared/base/errors.ts';
 import type { Copy, CopyQuery } from '../../../shared/replica/parts.ts';

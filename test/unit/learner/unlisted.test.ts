@@ -1,7 +1,7 @@
 // Goal: a learner does not forget what those had or said that DNS no longer lists. Method: the shipped classes, with stubs around them.
 import { expect, test } from '@jest/globals';
 import { saveDivergences, restoreDivergences } from '../../../services/learner/grpc/divergences.ts';
-import { cachedWhileBehind } from '../../../services/learner/reused.ts';
+import { cachedWhileBehind } from '../../../services/learner/cached-while-behind.ts';
 import { Agreement } from '../../../services/learner/compare/agreement.ts';
 import type { Divergence } from '../../../services/learner/compare/agreement.ts';
 import type { LearnerNode } from '../../../services/learner/node.ts';

@@ -16,7 +16,7 @@ import { storeLog, storeNumber } from '../../../../shared/kv/log.ts';
 import type { StoreAddress } from '../../../../shared/wire/gen/synod/v1/learner_service.ts';
 import type { LearnerConfig } from '../../config.ts';
 import type { Gauges } from '../../metrics.ts';
-import { cachedWhileBehind } from '../../reused.ts';
+import { cachedWhileBehind } from '../../cached-while-behind.ts';
 import { presentClaims } from './claims.ts';
 import type { Claim } from './claims.ts';
 import { nodeCryptography } from './cryptography.ts';

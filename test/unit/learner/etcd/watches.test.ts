@@ -2,7 +2,7 @@
 import { describe, expect, jest, test } from '@jest/globals';
 import type { Permit } from '../../../../shared/base/budget.ts';
 import { SynodError } from '../../../../shared/base/errors.ts';
-import { IntervalTree } from '../../../../services/learner/etcd/by-bounds.ts';
+import { IntervalTree } from '../../../../services/learner/etcd/interval-tree.ts';
 import { Watches } from '../../../../services/learner/etcd/watches.ts';
 import type { Watcher } from '../../../../services/learner/etcd/watches.ts';
 import { Damage } from '../../../../shared/replica/damage.ts';
