@@ -5,7 +5,7 @@ import { run } from '../../services/cli/program.ts';
 /** JSON fields whose values differ between runs, because they depend on timing, elections or random ids. */
 const VARYING = new Set(
   `at ballot by bytes bytesMax client cluster configuration daysLeft disk fingerprint from id leader left ms next session since slot
-   time to until uptimeMs validFrom readsPerSecond refusedPerSecond writesPerSecond rounds path`.split(/\s+/),
+   time to until uptimeMs  readsPerSecond refusedPerSecond writesPerSecond rounds path`.split(/\s+/),
 );
 
 interface Result {

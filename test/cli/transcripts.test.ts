@@ -102,7 +102,7 @@ async function machines(): Promise<void> {
     'counter add visits -2 --at-least 0',
     'counter set mode 2',
     'counter set mode 3 --if 1',
-    'counter get visits',
+    'counter get visits --json',
     'counter list',
     `execute counters '{"add":"visits","by":5}'`,
     `ask counters '{"get":"visits"}'`,
@@ -223,15 +223,19 @@ async function membership(): Promise<void> {
   await ctl.exitCodes(
     'init --dir $DIR/site --no-wait --acceptors $ACCEPTORS --proposers $PROPOSERS --learners $LEARNERS',
   );
-  await ctl.fields('host list', 'configuration history', 'quorum set sizes:3,1 --dry-run');
+  await ctl.fields(
+    'host list',
+    'host add --dir $DIR/site 127.0.0.2 --dry-run',
+    'configuration history',
+    'quorum set sizes:3,1 --dry-run',
+  );
   await ctl.values(
     'acceptor add 3 --dry-run',
     'acceptor replace 3 --dry-run',
     'acceptor remove 3 --dry-run',
     'learner forget 9',
-    'host add --dir $DIR/missing 127.0.0.1 --dry-run',
-    'host replace --dir $DIR/missing 127.0.0.1 --dry-run',
-    'host remove --dir $DIR/missing 127.0.0.1 --dry-run',
+    'host replace --dir $DIR/site 127.0.0.1 --dry-run',
+    'host remove --dir $DIR/site 127.0.0.2 --dry-run',
     'zone prefer --none',
     'zone prefer east',
     'zone lost east',
@@ -239,20 +243,20 @@ async function membership(): Promise<void> {
 }
 
 async function offline(): Promise<void> {
-  await ctl.values('quorum --acceptors 3 --q1 3 --q2 1 --json', 'quorum --acceptors 4 --q1 2 --q2 2 --json');
+  await ctl.values('quorum --acceptors 3 --q1 3 --q2 1', 'quorum --acceptors 4 --q1 2 --q2 2');
   await ctl.fields(
-    'quorum --grid 2x2 --json',
-    'journal verify $DIR/data/acceptor-1 --json',
-    'cluster restore $DIR/data/learner-1 --dry-run --json',
-    'cluster restore $DIR/data/learner-1 --into $DIR/restored --cluster new --learner 3 --yes --json',
+    'quorum --grid 2x2',
+    'journal verify $DIR/data/acceptor-1',
+    'cluster restore $DIR/data/learner-1 --dry-run',
+    'cluster restore $DIR/data/learner-1 --into $DIR/restored --cluster new --learner 3 --yes',
     'snapshot salvage $DIR/data/learner-1 $DIR/salvaged.snapshot --store-number 1',
   );
   await ctl.values(
-    'cert init --cluster shop --dir $DIR/certs --days 30 --json',
-    'cert issue acceptor/4 --dir $DIR/certs --hosts acceptor-4.example.com --json',
+    'cert init --cluster shop --dir $DIR/certs --days 30',
+    'cert issue acceptor/4 --dir $DIR/certs --hosts acceptor-4.example.com',
     'cert revoke acceptor/4 --dir $DIR/certs',
   );
-  await ctl.fields('cert show $DIR/certs/acceptor-4/tls.crt --json');
+  await ctl.fields('cert show $DIR/certs/acceptor-4/tls.crt');
   await ctl.exitCodes('journal dump $DIR/data/acceptor-1', 'completion bash', 'completion zsh', 'completion fish');
 }
 
@@ -270,6 +274,7 @@ async function wrongUsage(): Promise<void> {
     'propose --quiet --progress a',
     'log --from -1',
     'log --tail 1 --from 1',
+    'log --limit 0',
     'subscribe --limit 0',
     'log trim orders',
     'log trim orders --below 0',
@@ -333,6 +338,7 @@ async function wrongUsage(): Promise<void> {
     'init --dir $DIR/a --name X',
     'cert init --dir $DIR/a',
     'cert issue client/a --dir $DIR/certs --days 0',
+    'journal verify',
     'journal verify $DIR/missing',
     'completion csh',
   );

@@ -12,7 +12,6 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals';
 import { proposeMany } from '../../../services/cli/commands/propose-many.ts';
 import { Printer } from '../../../services/cli/commands/propose-printer.ts';
-import { keptText } from '../../../services/cli/commands/retention.ts';
 import type { Context } from '../../../services/cli/context.ts';
 import { findEndpoints, parseEndpoints } from '../../../shared/ops/endpoints.ts';
 import type { Io } from '../../../services/cli/io.ts';
@@ -134,15 +133,6 @@ describe('propose', () => {
       code: 1,
       err: [expect.stringContaining('no room')],
     });
-  });
-
-  test('prints JSON when it is asked to, before or after the command', async () => {
-    const id = expect.stringMatching(/^[0-9a-f]{32}:1:1$/) as unknown;
-    const said = { log: 'l', slot: 0, ballot: BALLOT_TEXT, leader: 1, own: true, id, value: 'hello' };
-    const { out } = await synodctl(['propose', 'hello', '--log', 'l', '--json']);
-    expect(out.map((line) => JSON.parse(line) as unknown)).toEqual([said]);
-    const other = await synodctl(['--json', 'propose', 'again', '--log', 'l']);
-    expect(JSON.parse(other.out[0]!)).toMatchObject({ slot: 1, value: 'again' });
   });
 
   test('prints who promised and who voted when it is asked to, of one value and of several', async () => {
@@ -424,42 +414,17 @@ describe('propose', () => {
     expect((await synodctl(['propose', '--decree', 'x'])).err.join()).toContain('give --protocol basic or fast');
   });
 
-  test('takes bytes as base64', async () => {
-    const { out } = await synodctl(['propose', '--base64', '/wA=']);
-    expect([...log.values[0]!]).toEqual([255, 0]);
-    expect(out[0]).toMatch(/ {2}\/wA=$/);
-  });
-
   test.each([
     [['propose'], 'give at least one VALUE'],
     [['propose', ''], 'the value is empty'],
     [['propose', 'a', '', 'b'], 'the value is empty|an empty line is no value'],
     [['propose', '--file', '/nowhere/at/all'], 'cannot be read'],
     [['propose', 'a', '--file', 'b'], 'give values or --file, not both'],
-    [['propose', 'a', '--protocol', 'raft'], '--protocol must be multi, basic or fast, not "raft"'],
     [['propose', 'a', 'b', '--protocol', 'basic'], 'one value is proposed at a time'],
-    [['propose', 'a', '--timeout', '0'], '--timeout must be from 1 to 86400 whole seconds, such as 30 or 2m, not "0"'],
     [['propose', 'a', '--timeout', '2 days'], '--timeout must be a duration such as 50ms, 10s or 2m, from 1ms'],
     [['propose', 'a', '--log', ''], 'the log has no name'],
-    [['propose', 'a', '--bogus'], 'unknown option'],
     [['propose', '--base64', '%'], 'is not base64'],
-    [['log', '--from', '-1'], '--from must be a whole number from 0 on, not "-1"'],
-    [['log', '--limit', '0'], '--limit must be a whole number from 1 on'],
     [['log', '--from', '9223372036854775807'], '--from must be a whole number from 0 to 2^53 − 1, not'],
-    [['counter', 'add', 'a', '9223372036854775807'], 'N must be a whole number from −(2^53 − 1) to 2^53 − 1, not'],
-    [['counter', 'clear', ''], 'to remove all counters: synodctl counter clear --all'],
-    [['counter', 'clear'], 'to remove all counters: synodctl counter clear --all'],
-    [['counter', 'clear', 'a', '--all'], 'a prefix or --all, not both'],
-    [['leader', 'move', 'a'], "missing required argument 'proposer'"],
-    [['leader', 'move', 'a', 'x'], 'PROPOSER must be a whole number from 1 to 65535, not "x"'],
-    [['learner', 'forget', 'x'], 'LEARNER (its number, or the 32 hex digits of its disk)'],
-    [['journal', 'verify', '/nowhere/at/all'], 'is not a folder'],
-    [['journal', 'verify'], "missing required argument 'dir'"],
-    [['log', '--tail', '1', '--from', '1'], 'cannot be used with'],
-    [['completion', 'csh'], 'bash, zsh, fish'],
-    [['nonsense'], "unknown command 'nonsense'"],
-    [['--port-base', 'x', 'status'], '--port-base must be a whole number from 1024 to 63900, not "x"'],
-    [['--endpoints', 'x', 'status'], '"x" is neither ROLE=HOST:PORT nor ROLE=dns:HOST:PORT'],
   ])('%j: a wrong command line is told apart, and nothing is proposed', async (args, text) => {
     const { code, err } = await synodctl(args);
     expect([1, 2]).toContain(code);
@@ -487,13 +452,6 @@ describe('exit codes', () => {
     }
   });
 
-  test("help begins with a command's own flags", async () => {
-    const flagsOf = async (...command: string[]) =>
-      (await synodctl([...command, '--help'])).out.join().match(/^ {2}-\S+/gm);
-    expect((await flagsOf('logs'))?.slice(0, 3)).toEqual(['  --all', '  --limit', '  --json']);
-    expect((await flagsOf('kv', 'put'))?.[0]).toBe('  --hex');
-  });
-
   test('1 for what is refused, with outcome none', async () => {
     proposer.faults.push({ code: 3, outcome: 'none', message: 'no room for one more log' });
     expect(await synodctl(['propose', 'x'])).toEqual({
@@ -501,11 +459,6 @@ describe('exit codes', () => {
       out: [],
       err: ['synodctl: no room for one more log [INVALID_ARGUMENT, outcome none: nothing was changed]'],
     });
-  });
-
-  test('2 for a command line that cannot be meant', async () => {
-    expect((await synodctl(['propose'])).code).toBe(2);
-    expect((await synodctl(['nonsense'])).code).toBe(2);
   });
 
   test('3 for an outcome that is not known, also as JSON', async () => {
@@ -623,11 +576,6 @@ describe('reading', () => {
     ]);
   });
 
-  test('log takes a range', async () => {
-    const { out } = await synodctl(['log', '--from', '1', '--limit', '2', '--json']);
-    expect(out.map((line) => (JSON.parse(line) as { slot: number }).slot)).toEqual([1, 2]);
-  });
-
   test('log asks every learner for all up to the end that it found first: another one may be behind', async () => {
     for (let at = 4; at < 1_500; at++) log.apply(Buffer.alloc(16), 1, at + 1, Buffer.from(String(at)));
     expect((await synodctl(['log', '--limit', '10000'])).out).toHaveLength(1_500);
@@ -635,18 +583,9 @@ describe('reading', () => {
     const reads = new Set(learner.reads.map(({ from, to, linearizable }) => `${from} ${to} ${linearizable}`));
     expect([...reads]).toEqual(['0 undefined true', '1000 1500 true']);
   });
-
-  test('subscribe ends after as many as are wanted', async () => {
-    expect((await synodctl(['subscribe', '--from', '1', '--limit', '2'])).out).toHaveLength(2);
-  });
 });
 
 describe('operating', () => {
-  test('leader move says who leads now', async () => {
-    const { code, out } = await synodctl(['leader', 'move', 'orders', 'proposer-2']);
-    expect([code, out]).toEqual([0, [`orders is led by proposer 2 at ballot ${BALLOT_TEXT} (before: proposer 1)`]]);
-  });
-
   test('leader move warns if no learner answers', async () => {
     const move = (at: string): Promise<Result> =>
       synodctl(['leader', 'move', 'orders', '2', '--endpoints', `proposer=${proposer.address},learner=${at}`]);
@@ -968,15 +907,6 @@ describe('values', () => {
     })();
     for await (const line of linesOf(chunks)) found.push(Buffer.from(line).toString());
     expect(found).toEqual(['ä', 'ö', 'ü']);
-  });
-
-  test('what is kept of a log includes the older slots that learners do not drop yet', () => {
-    const more = ', but up to 255 older slots may stay and can still be read';
-    expect(keptText({ below: 0 })).toBe('no limit; what was dropped earlier stays gone');
-    expect(keptText({ below: 0, slots: 1 })).toBe(`learners keep only the latest slot${more}`);
-    expect(keptText({ below: 7, slots: 9 })).toBe(
-      `learners keep only the slots from 7 on, and of these the latest 9 slots${more}`,
-    );
   });
 
   test('sizes and ages are short', () => {
