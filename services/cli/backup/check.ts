@@ -9,7 +9,7 @@ import { logOfStore, wayTo } from '../../../shared/backup/store-at.ts';
 import type { StoreQuestion } from '../../../shared/backup/store-at.ts';
 import { EXIT } from '../exit.ts';
 import { parsePlan } from '../restore/plan.ts';
-import type { RestoreFlags } from '../commands/cluster.ts';
+import type { RestoreFlags } from '../restore/flags.ts';
 import type { Output } from '../output.ts';
 
 export async function checkRestore(

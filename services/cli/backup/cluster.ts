@@ -23,7 +23,7 @@ import type { PlacedStore } from '../restore/stores.ts';
 import { parsePlan, requireEmpty } from '../restore/plan.ts';
 import { copyRows, finishReopened, writeCluster } from '../restore/write.ts';
 import type { Fill, Filled } from '../restore/write.ts';
-import type { RestoreFlags } from '../commands/cluster.ts';
+import type { RestoreFlags } from '../restore/flags.ts';
 import type { Output } from '../output.ts';
 
 export async function restoreAsCluster(

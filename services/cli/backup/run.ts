@@ -16,7 +16,7 @@ import { restoreAsCluster } from './cluster.ts';
 import { restoreAsStore } from './store.ts';
 import { EXIT } from '../exit.ts';
 import type { Io } from '../io.ts';
-import type { BackupRestoreFlags, ReplayFlags } from '../commands/backup.ts';
+import type { BackupRestoreFlags, ReplayFlags } from './flags.ts';
 import type { Output } from '../output.ts';
 
 const PROGRESS_MS = 5_000;

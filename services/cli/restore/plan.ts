@@ -8,7 +8,7 @@ import { newId } from '../../../shared/process/clock.ts';
 import { configurationId } from '../../../shared/host/configuration.ts';
 import { requireComplete } from '../../../shared/process/files.ts';
 import { UsageError } from '../../../shared/ops/usage.ts';
-import type { RestoreFlags } from '../commands/cluster.ts';
+import type { RestoreFlags } from './flags.ts';
 
 /** The cluster that the restore will create. */
 export interface Plan {

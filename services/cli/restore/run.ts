@@ -28,7 +28,7 @@ import type { Source } from './source.ts';
 import { fillFromSource, isLocal, undoCluster, writeCluster } from './write.ts';
 import { table } from '../../../shared/ops/table.ts';
 import { shellName, shellText, showName } from '../../../shared/ops/text.ts';
-import type { RestoreFlags } from '../commands/cluster.ts';
+import type { RestoreFlags } from './flags.ts';
 import type { Output } from '../output.ts';
 
 /** The maximum number of logs in the text output; `--json` lists all. */

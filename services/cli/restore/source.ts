@@ -24,7 +24,7 @@ import { listStores, placeStores, withGroups } from './stores.ts';
 import type { NamedStore, PlacedStore } from './stores.ts';
 import { readSoundEntries, relisted } from './relist.ts';
 import type { Relisted } from './relist.ts';
-import type { RestoreFlags } from '../commands/cluster.ts';
+import type { RestoreFlags } from './flags.ts';
 
 /** Matches names such as `#7`, with which `--without` refers by number to a log whose name is unreadable. */
 const UNNAMED = /^#\d+$/;

@@ -9,7 +9,7 @@ import { storeNumber } from '../../../shared/kv/log.ts';
 import { isoTime } from '../../../shared/backup/catalog.ts';
 import { withCatalog, prepareReplay } from '../backup/run.ts';
 import type { Keys } from './plan.ts';
-import type { UndoFlags } from '../commands/kv-undo.ts';
+import type { UndoFlags } from './flags.ts';
 import type { Output } from '../output.ts';
 
 interface Wanted {
