@@ -34,14 +34,14 @@ export async function reachNewcomer(
 ): Promise<{ trouble: string }> {
   const newcomer = readMember(wire, 'acceptor');
   const address = addressesOf({ members: [newcomer] }, listed).get(newcomer.acceptor) ?? newcomer.address;
-  const underWay = trials.get(ports) ?? new Set();
+  const underWay = trials.getOrInsert(ports, new Set());
   if (underWay.size >= TRIALS_MAX)
     throw new SynodError(
       'RESOURCE_EXHAUSTED',
       `${TRIALS_MAX} acceptors are being tried from here, which is a fixed limit. Try again later`,
     );
   const member = new Member('acceptor', newcomer.acceptor, address, ports);
-  trials.set(ports, underWay.add(member));
+  underWay.add(member);
   const call = { timeoutMs: Math.min(timeoutMs / 2, 2 * (ports.timing ?? DEFAULT_TIMING).callMs) };
   try {
     // Identify the acceptor by its disk id, and send no header: a header names a configuration, which a standby may not

@@ -9,6 +9,7 @@
  * or not listening yet. To catch the second case, each process finally checks that its own socket still exists.
  */
 import { randomBytes } from 'node:crypto';
+import { once } from 'node:events';
 import * as fs from 'node:fs';
 import * as net from 'node:net';
 import { join, resolve } from 'node:path';
@@ -44,7 +45,7 @@ export async function lockDirectory(path: string, onLost?: (reason: string) => v
   return {
     release: async () => {
       unwatch?.();
-      await close(held.server);
+      await held.server[Symbol.asyncDispose]();
       fs.closeSync(fd);
     },
   };
@@ -86,14 +87,15 @@ async function take(directory: string, fd: number): Promise<Socket> {
   const address = (of: string): string => socketAddress(directory, fd, of);
   const server = net.createServer((socket) => socket.destroy());
   try {
-    await listen(server, address(name));
+    // With `exclusive`, this process owns the socket itself even if it is a worker of `node:cluster`.
+    await once(server.listen({ path: address(name), exclusive: true }), 'listening');
     fs.chmodSync(join(directory, name), 0o600);
     // If root owned the socket, the directory's owner could not connect to it later to find out that it is stale.
     giveToOwner(join(directory, name), fs.fstatSync(fd));
     await refuseIfHeld(directory, name, address);
     fs.lstatSync(join(directory, name));
   } catch (error) {
-    await close(server);
+    await server[Symbol.asyncDispose]();
     if (error instanceof SynodError) throw error;
     // Another process checked our socket between bind and listen, took it for stale, and removed it.
     if (diskErrorCode(error) === 'ENOENT' && isThere(directory)) throw new HeldError(directory);
@@ -164,26 +166,6 @@ function probeOwner(address: string): Promise<'alive' | 'dead' | 'forbidden'> {
       if (code === 'ECONNREFUSED' || code === 'ENOENT') done('dead');
       // Any other error, such as a full backlog, may come from a live owner.
       else done(isDenied(error) ? 'forbidden' : 'alive');
-    });
-  });
-}
-
-function listen(server: net.Server, address: string): Promise<void> {
-  return new Promise((done, failed) => {
-    server.once('error', failed);
-    // With `exclusive`, this process owns the socket itself even if it is a worker of `node:cluster`.
-    server.listen({ path: address, exclusive: true }, () => {
-      server.off('error', failed);
-      done();
-    });
-  });
-}
-
-function close(server: net.Server): Promise<void> {
-  return new Promise((done) => {
-    // Ignore the error, which only means that the server was not listening.
-    server.close(() => {
-      done();
     });
   });
 }

@@ -8,7 +8,7 @@ export function memo<T>(work: () => T | Promise<T>, maxAgeMs = 0): () => Promise
   return () => {
     if (last !== undefined && performance.now() < staleAt) return last;
     staleAt = Infinity;
-    last = new Promise<T>((resolve) => resolve(work())).finally(() => {
+    last = Promise.try(work).finally(() => {
       staleAt = performance.now() + maxAgeMs;
     });
     return last;

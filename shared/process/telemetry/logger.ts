@@ -97,9 +97,7 @@ class Period {
       setTimeout(() => {
         this.#end();
       }, PERIOD_MS).unref();
-    const used = this.#used.get(message) ?? { bytes: 0, leftOut: 0 };
-    this.#used.set(message, used);
-    return used;
+    return this.#used.getOrInsert(message, { bytes: 0, leftOut: 0 });
   }
 
   #end(): void {
