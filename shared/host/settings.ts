@@ -32,12 +32,12 @@ const tlsSettings = {
   'tls.ca': file('the authorities that sign the certificates of members'),
   'tls.clients.ca': file('the authorities that sign the certificates of clients and operators (default: tls.ca)'),
   'tls.clients': choice(['certificate', 'anybody'], {
-    describe: 'whether clients must show a certificate, or anybody may propose and read',
+    describe: 'whether clients must present a certificate, or anybody may propose and read',
     default: 'certificate',
   }),
   'tls.id': setting(
     'SPIFFE',
-    { describe: 'what the SPIFFE ids in certificates look like', default: SPIFFE_IDS },
+    { describe: 'the template of the SPIFFE ids in certificates', default: SPIFFE_IDS },
     (given) =>
       isIdForm(given)
         ? { value: given }
@@ -74,7 +74,8 @@ export const commonSettings = {
     setting(
       'TEXT',
       {
-        describe: 'without TLS, on loopback: what members and operators show; npm start and synodctl init generate it',
+        describe:
+          'the shared secret that authenticates members and operators on loopback without TLS; npm start and synodctl init generate it',
         secret: true,
       },
       (given) =>
@@ -132,8 +133,14 @@ export const commonSettings = {
 /** The settings that give the addresses of the other members. */
 export const addressBook = {
   acceptors: endpoints({ describe: 'all acceptors of the cluster; the same ids for all roles' }),
-  proposers: members({ describe: 'the proposers, or their DNS name; the list of members in the cluster decides' }),
-  learners: members({ describe: 'the learners, or their DNS name; the list of members in the cluster decides' }),
+  proposers: members({
+    describe:
+      'the addresses of the proposers, or a DNS name that lists them; the list of members in the cluster decides who is a member',
+  }),
+  learners: members({
+    describe:
+      'the addresses of the learners, or a DNS name that lists them; the list of members in the cluster decides who is a member',
+  }),
 };
 
 /** The settings that control polling of DNS for member lists of the form `dns:…`. */
@@ -146,7 +153,7 @@ export const discoverySettings = {
   }),
   'discovery.forget': duration({
     describe:
-      'the address of a member that does not respond, and that DNS does not list, is forgotten after this time; a proposer then leaves the list of members',
+      'how long to remember a member that neither responds nor appears in DNS; a forgotten proposer is also removed from the list of members',
     default: '5m',
     min: 100,
   }),

@@ -232,7 +232,7 @@ class LearnerProcess implements RunningLearner {
     this.#proposers.start();
     this.#node.start();
     await this.#stores.start(this.#config['etcd.listen']);
-    const hearsay = new ConfigurationFinder(host, this.#config.acceptors, (newest) => {
+    const configurationFinder = new ConfigurationFinder(host, this.#config.acceptors, (newest) => {
       this.#reconfigure(newest);
     });
     host.every(host.timing.tickMs, () => {
@@ -241,7 +241,7 @@ class LearnerProcess implements RunningLearner {
     host.every(2 * host.timing.tickMs, () => {
       // No known acceptor responds, so all may have been replaced. Ask the other learners for a newer configuration.
       if (this.#node.acceptors.answering === 0)
-        void hearsay.ask(this.#peers.others() ?? [], (received) => this.#isNewer(received));
+        void configurationFinder.ask(this.#peers.others() ?? [], (received) => this.#isNewer(received));
     });
     host.checkOwnAddress('learner', () => this.#peers.ownAddress);
     if (this.replica.logCount > 0 && (host.later ?? this.replica.known.roster()) === undefined)

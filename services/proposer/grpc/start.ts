@@ -59,7 +59,7 @@ class ProposerProcess implements RunningProposer {
   readonly #config: ProposerConfig;
   readonly #metrics: ProposerMetrics;
   readonly #trace: ProposerTrace;
-  readonly #hearsay: ConfigurationFinder;
+  readonly #configurationFinder: ConfigurationFinder;
   #members = NO_MEMBERS;
   #isPreferred = false;
 
@@ -76,7 +76,7 @@ class ProposerProcess implements RunningProposer {
     this.#config = config;
     this.#metrics = metrics;
     this.#trace = new ProposerTrace(host.tracer, acceptorIds);
-    this.#hearsay = new ConfigurationFinder(host, acceptors, (newest) => {
+    this.#configurationFinder = new ConfigurationFinder(host, acceptors, (newest) => {
       this.#reconfigure(newest);
     });
     this.links = this.#makeLinks();
@@ -240,7 +240,7 @@ class ProposerProcess implements RunningProposer {
         },
         zone: config.zone,
         onHearsay: (reported) => {
-          if (isNewer(reported, host.later)) void this.#hearsay.check(reported);
+          if (isNewer(reported, host.later)) void this.#configurationFinder.check(reported);
         },
       },
     );

@@ -39,7 +39,7 @@ test('a listed learner that names a later configuration makes an acceptor pause,
 test('at most four configurations are checked at once on the word of learners', async () => {
   const [one] = await formed();
   const looked = new Set<number>();
-  const hearsay = new ConfigurationFinder(one!.acceptor.host, new Map(), () => undefined);
+  const finder = new ConfigurationFinder(one!.acceptor.host, new Map(), () => undefined);
   const watched = (number: number): Configuration => ({
     ...firstOf(),
     id: String(number),
@@ -48,8 +48,8 @@ test('at most four configurations are checked at once on the word of learners', 
       return [];
     },
   });
-  await Promise.all([1, 2, 3, 4, 5, 6].map((number) => hearsay.check(watched(number))));
+  await Promise.all([1, 2, 3, 4, 5, 6].map((number) => finder.check(watched(number))));
   expect([...looked]).toEqual([1, 2, 3, 4]);
-  await hearsay.check(watched(5));
+  await finder.check(watched(5));
   expect([...looked]).toEqual([1, 2, 3, 4, 5]);
 });

@@ -17,7 +17,7 @@ import { STORE_RIGHTS } from '../../../shared/wire/store-rights.ts';
 import { authorityOf, rightPair } from '../../support/certificates.ts';
 import { silentLog } from '../../support/silent-log.ts';
 
-const folder = mkdtempSync(join(tmpdir(), 'synod-store-doors-'));
+const folder = mkdtempSync(join(tmpdir(), 'synod-store-listeners-'));
 const [ca, cert, key] = [join(folder, 'ca'), join(folder, 'cert'), join(folder, 'key')];
 const SETTINGS = {
   ...{ cluster: 'c', id: '1', data: 'unused', listen: '127.0.0.1:7301' },
