@@ -61,7 +61,7 @@ function configuredIn({ name, path }: MemberDirectory, program: RoleProgram, pre
     ...variablesIn(join(path, 'member.env')),
     ...(existsSync(`${path}.env`) && variablesIn(`${path}.env`)),
   };
-  const options = { name, summary: program.summary, argv: [], env: { ...presets, ...own }, folder: path };
+  const options: LoadOptions = { name, summary: program.summary, argv: [], env: { ...presets, ...own }, directory: path };
   // The cast is safe: with an empty `argv`, `loadConfig` never returns help text.
   const loaded = loadConfig(program.settings, options) as Omit<ConfiguredRole, 'program'>;
   const unused = Object.keys(own)
