@@ -28,8 +28,8 @@ test('a frame that has a pulse keeps its welcome, its messages and its configura
   };
   const [answered, passed]: [number[], Frame[]] = [[], []];
   const member = {
-    ...{ role: 'acceptor', id: 1, connection: { bidi }, heard: nothing, works: nothing },
-    answered: (sentAt: number) => answered.push(sentAt),
+    ...{ role: 'acceptor', id: 1, connection: { bidi }, recordMessage: nothing, recordSuccess: nothing },
+    recordRoundTrip: (sentAt: number) => answered.push(sentAt),
   };
   const alone: Frame = { welcome: undefined, messages: [], pulse: 0 };
   const shared: Frame[] = [
