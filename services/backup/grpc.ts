@@ -35,8 +35,8 @@ export class GrpcLearner implements Learner {
   async cluster(): Promise<string> {
     const { header } = await this.#connection.unary(service.status, { header: clientHeader() }, CALL);
     const cluster = header?.cluster ?? '';
-    // Test the permission for CatchUp by copying a log that does not exist. An authorized caller gets NOT_FOUND, and
-    // any other PERMISSION_DENIED.
+    // Test the permission for CatchUp by copying a log that does not exist. An authorized caller gets NOT_FOUND, and an
+    // unauthorized one gets PERMISSION_DENIED.
     const copy = this.copy(cluster, { log: `${RESERVED_LOG_PREFIX}backup`, from: 0, layout: 0, whole: false });
     await copy.parts
       .next()

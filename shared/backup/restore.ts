@@ -33,7 +33,7 @@ export interface Rebuild extends Work, Pick<ReplayOptions, 'wants' | 'expected'>
   /** Stops the store with this log at this revision, and all other logs at the end of the segment that contains it. */
   readonly upTo?: { readonly log: string; readonly revision: number } | undefined;
   /** Where to build the database. Default: a temporary directory, which is removed afterwards. */
-  readonly into?: { readonly folder: string; readonly identity: ReplicaIdentity };
+  readonly into?: { readonly directory: string; readonly identity: ReplicaIdentity };
 }
 
 export interface Rebuilt {
@@ -55,12 +55,12 @@ export async function rebuild<T>(
   use: (rebuilt: Rebuilt) => Promise<T> | T,
 ): Promise<T> {
   const { upTo, machines = MACHINES } = how;
-  const { folder, identity } = how.into ?? { folder: await scratchIn(how.scratch), identity: SCRATCH_IDENTITY };
+  const { directory, identity } = how.into ?? { directory: await scratchIn(how.scratch), identity: SCRATCH_IDENTITY };
   try {
-    const opened = await openReplica({ directory: folder, identity, machineOf: machinesByLog(machines), upTo });
+    const opened = await openReplica({ directory, identity, machineOf: machinesByLog(machines), upTo });
     return await fillAndClose(opened, async (store) => use(await fill(catalog, store, how)));
   } finally {
-    if (how.into === undefined) await rm(folder, { recursive: true, force: true });
+    if (how.into === undefined) await rm(directory, { recursive: true, force: true });
   }
 }
 

@@ -68,8 +68,8 @@ export async function openDiskIdentity(
   requireOneDisk(whole);
   const format = Math.max(...whole.map((copy) => copy.format));
   const diskIdentity = { ...one, format, begun: whole.some((copy) => copy.begun) };
-  // Rewrite a damaged, missing or outdated copy from the good one. Only the first two repairs may be skipped on a full
-  // disk: a copy that a crash left outdated is still valid, and could be trusted later.
+  // Rewrite a damaged or missing copy from the good one, if there is space. A copy that a crash left outdated must be
+  // rewritten in any case, because it passes its checksum and could be trusted later.
   if (two === undefined) await repair(disk, diskIdentity, onUnrepaired);
   else if (one.begun !== two.begun || one.format !== two.format) await write(disk, diskIdentity);
   return diskIdentity;

@@ -94,16 +94,16 @@ export interface Data {
  */
 export async function openData(path: string, onLost: (reason: string) => void = () => undefined): Promise<Data> {
   requireComplete(path);
-  const folder = await openDirectoryDisk(path);
+  const directory = await openDirectoryDisk(path);
   const lock = await lockDirectory(path, onLost);
-  const { disk, unwatch } = watchDisk(folder, path, '.seg', onLost);
+  const { disk, unwatch } = watchDisk(directory, path, '.seg', onLost);
   return {
     disk,
     release: () =>
       lock
         .release()
         .finally(unwatch)
-        .finally(() => folder.close()),
+        .finally(() => directory.close()),
   };
 }
 

@@ -44,7 +44,7 @@ export async function restoreAsCluster(
   const fill: Fill = async (directory, identity, finish) => {
     const contents = await rebuild(
       catalog,
-      { ...question, ...way, into: { folder: directory, identity } },
+      { ...question, ...way, into: { directory, identity } },
       async ({ store, point, replay }) => {
         const filled = { ...(await prepareContents(store, replay.placements)), reached };
         if (way.upTo !== undefined && way.upTo.revision > 1 && !filled.ends.has(way.upTo.log))
