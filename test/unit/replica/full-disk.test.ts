@@ -176,7 +176,7 @@ const isNearlyFull = ({ space }: LmdbDisk): boolean => space.left < space.reserv
   test.each([false, true])(
     'a check of the disk does not fill it, and still finds a damaged row (there is one: %s)',
     async (isDamaged) => {
-      const options = { folder: join(folder, 'checked'), identity: IDENTITY };
+      const options = { directory: join(folder, 'checked'), identity: IDENTITY };
       const store = await openReplica(options);
       const write = (log: string, first: number, payload: Uint8Array): Promise<void> => {
         const batch = Batch.of([encodeEntry({ kind: 'decree', client: clientOf(1), payload })]);
@@ -184,7 +184,7 @@ const isNearlyFull = ({ space }: LmdbDisk): boolean => space.left < space.reserv
       };
       for (let slot = 0; slot < 12; slot++) await write('large', slot, Buffer.alloc(300_000, `value ${slot};`));
       if (isDamaged) {
-        const file = join(options.folder, 'data.mdb');
+        const file = join(options.directory, 'data.mdb');
         const fd = openSync(file, 'r+');
         writeSync(fd, '!', readFileSync(file).indexOf('value 11;'));
         closeSync(fd);
@@ -198,7 +198,7 @@ const isNearlyFull = ({ space }: LmdbDisk): boolean => space.left < space.reserv
         isDamaged ? ['large'] : [],
       ]);
       await store.close();
-      rmSync(options.folder, { recursive: true });
+      rmSync(options.directory, { recursive: true });
     },
   );
 
