@@ -22,7 +22,7 @@ import { readDirectoryDisk } from '../../shared/process/disk.ts';
 import { Prng } from '../support/prng.ts';
 import { nameOf, PATIENCE_MS, pause, within } from './crew.ts';
 import type { Member } from './crew.ts';
-import type { Fault, FaultKind, Ground } from './fault.ts';
+import type { Fault, FaultKind, FaultContext } from './fault.ts';
 
 /** The names of both kinds of faults. */
 export const CHANGE = 'change';
@@ -46,12 +46,12 @@ const UNEXPECTED: readonly string[] = [
 ];
 
 export class Changes {
-  readonly #ground: Ground;
+  readonly #context: FaultContext;
   /** The newest configuration that any acceptor has reported. */
   #present: Configuration | undefined;
 
-  constructor(ground: Ground) {
-    this.#ground = ground;
+  constructor(context: FaultContext) {
+    this.#context = context;
   }
 
   /** The number of the newest configuration. */
@@ -62,17 +62,21 @@ export class Changes {
   /** All processes except the acceptors that are not in the current configuration. */
   get members(): Member[] {
     const ids = this.#present === undefined ? undefined : idsOf(this.#present);
-    return this.#ground.crew.members.filter(({ role, id }) => role !== 'acceptor' || (ids?.includes(id) ?? true));
+    return this.#context.crew.members.filter(({ role, id }) => role !== 'acceptor' || (ids?.includes(id) ?? true));
   }
 
   /** Starts spare acceptors, and returns the fault kind in which an operator changes the configuration. */
   async operator(): Promise<FaultKind> {
-    const { crew, signal } = this.#ground;
+    const { crew, signal } = this.#context;
     const first = crew.of('acceptor').length;
     const last = Math.min(ACCEPTORS_MAX, Math.max(RUNNING_MIN, first + 1));
     for (let id = first + 1; id <= last; id++) await crew.addAcceptor(id);
     await within(PATIENCE_MS, signal, () => this.#look());
-    return { name: CHANGE, weight: 1, draw: (random) => this.#change(this.#wish(new Prng(random.below(2 ** 30)))) };
+    return {
+      name: CHANGE,
+      weight: 1,
+      draw: (random) => this.#change(this.#drawChange(new Prng(random.below(2 ** 30)))),
+    };
   }
 
   /**
@@ -89,7 +93,7 @@ export class Changes {
    * closed journals.
    */
   async finish(): Promise<void> {
-    const { signal, violation } = this.#ground;
+    const { signal, violation } = this.#context;
     let left: string[] = [];
     const isOver = async (): Promise<true | undefined> => {
       left = unsettled(await this.#look());
@@ -108,8 +112,8 @@ export class Changes {
     return found;
   }
 
-  #acceptors(signal = this.#ground.signal): Acceptors {
-    const { cluster } = this.#ground.crew;
+  #acceptors(signal = this.#context.signal): Acceptors {
+    const { cluster } = this.#context.crew;
     const { tls } = cluster;
     return new Acceptors({ addresses: cluster.addresses('acceptor'), tls, timeoutMs: ANSWER_MS, signal });
   }
@@ -132,12 +136,12 @@ export class Changes {
 
   // ── the operator ─────────────────────────────────────────────────────────────────────────────────────────────────────
 
-  #wish(random: Prng): RequestedChange {
+  #drawChange(random: Prng): RequestedChange {
     const members = this.members.filter(isAcceptor);
-    const spares = this.#ground.crew.of('acceptor').filter((each) => !members.includes(each));
+    const spares = this.#context.crew.of('acceptor').filter((each) => !members.includes(each));
     const coming = spares.length === 0 ? [] : [random.pick(spares)];
     const going = [random.pick(members)];
-    const wishes = [
+    const candidates = [
       [coming, []],
       [[], going],
       [coming, going],
@@ -150,27 +154,27 @@ export class Changes {
       const added = add.map(({ id, grpc }) => ({ acceptor: id, address: grpc }));
       return [{ add: added, remove: remove.map(({ id }) => id), quorum: random.pick(systems) }];
     });
-    return random.pick(wishes);
+    return random.pick(candidates);
   }
 
-  #change(wish: RequestedChange): Fault {
-    const { crew, signal } = this.#ground;
-    const [added, removed] = [wish.add?.map(({ acceptor }) => acceptor) ?? [], wish.remove ?? []];
+  #change(requested: RequestedChange): Fault {
+    const { crew, signal } = this.#context;
+    const [added, removed] = [requested.add?.map(({ acceptor }) => acceptor) ?? [], requested.remove ?? []];
     const named = crew.of('acceptor').filter(({ id }) => [...added, ...removed].includes(id));
     const steps = [...added.map((id) => `adds acceptor ${id}`), ...removed.map((id) => `removes acceptor ${id}`)];
     return {
       kind: CHANGE,
-      text: `an operator ${[...steps, `sets ${String(wish.quorum)}`].join(', ')}`,
+      text: `an operator ${[...steps, `sets ${String(requested.quorum)}`].join(', ')}`,
       members: named.length > 0 ? named : this.members.filter(isAcceptor),
       begin: async () => {
         // Avoid `AbortSignal.timeout`: inside `AbortSignal.any`, it may be garbage collected and never fire.
         const late = new AbortController();
         void pause(OPERATOR_MS, signal).then(() => late.abort());
         const over = late.signal;
-        let tried = await this.#try(wish, over);
+        let tried = await this.#try(requested, over);
         while (!tried.isOver && !over.aborted) {
           await pause(AGAIN_MS, over);
-          const next = await this.#try(wish, over);
+          const next = await this.#try(requested, over);
           // Keep the previous error if the deadline aborted this attempt, whose error would say only that.
           if (next.isOver || !(over.aborted as boolean)) tried = next;
         }
@@ -180,10 +184,13 @@ export class Changes {
     };
   }
 
-  async #try(wish: RequestedChange, signal: AbortSignal): Promise<{ readonly isOver: boolean; readonly note: string }> {
+  async #try(
+    requested: RequestedChange,
+    signal: AbortSignal,
+  ): Promise<{ readonly isOver: boolean; readonly note: string }> {
     const acceptors = this.#acceptors(signal);
     try {
-      const plan = await acceptors.plan(wish);
+      const plan = await acceptors.plan(requested);
       // An abandoned earlier change may have been chosen since this one was drawn. Skip this one if the result could
       // not survive a lost acceptor.
       if ('successor' in plan && !survivesAny(quorumOf(plan.successor)))
@@ -193,7 +200,7 @@ export class Changes {
       return { isOver: true, note: `configuration ${chosen.number}` };
     } catch (error) {
       if (!(error instanceof SynodError)) throw error;
-      if (UNEXPECTED.includes(error.code)) this.#ground.violation(`a change got ${error.code}: ${error.message}`);
+      if (UNEXPECTED.includes(error.code)) this.#context.violation(`a change got ${error.code}: ${error.message}`);
       const isOver = [...UNEXPECTED, 'INVALID_ARGUMENT', 'ALREADY_EXISTS', 'NOT_FOUND'].includes(error.code);
       return { isOver, note: `${error.code}: ${error.message.slice(0, 200)}` };
     }
@@ -202,8 +209,8 @@ export class Changes {
   // ── lost disks ───────────────────────────────────────────────────────────────────────────────────────────────────────
 
   #lostDisk(member: Member): Fault {
-    const { crew, signal, violation } = this.#ground;
-    const folder = member.data as string;
+    const { crew, signal, violation } = this.#context;
+    const directory = member.data as string;
     const settled = async (): Promise<View | undefined> => {
       const view = await this.#look();
       return unsettled(view).length === 0 ? view : undefined;
@@ -220,11 +227,11 @@ export class Changes {
         if (!survives(quorumOf(view.present), position)) return 'left alone: the quorums need it';
         await crew.end([member], 'SIGKILL');
         // Empty the directory instead of removing it, because it may be a mount point.
-        for (const name of readdirSync(folder)) rmSync(join(folder, name), { recursive: true });
+        for (const name of readdirSync(directory)) rmSync(join(directory, name), { recursive: true });
         await crew.back([member]);
         const hasDisk = async (): Promise<true | undefined> => (await this.#answers(member)) || undefined;
         if ((await within(PATIENCE_MS, signal, hasDisk)) === undefined && !signal.aborted)
-          violation(`${nameOf(member)} does not answer with its empty disk: ${crew.lastWords(member)}`);
+          violation(`${nameOf(member)} does not answer with its empty disk: ${crew.logTail(member)}`);
         return `in configuration ${view.present.number}`;
       },
       end: () => Promise.resolve(undefined),
@@ -233,7 +240,7 @@ export class Changes {
 
   /** Whether the acceptor answers on /readyz and has finished reading its data directory. */
   #answers(member: Member): Promise<boolean> {
-    return this.#ground.crew.page(member, '/readyz', ANSWER_MS).then(
+    return this.#context.crew.page(member, '/readyz', ANSWER_MS).then(
       ({ body }) => !body.includes('is being read'),
       () => false,
     );

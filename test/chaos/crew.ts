@@ -53,27 +53,27 @@ export interface CrewOptions {
 
 export class Crew {
   readonly cluster: Cluster;
-  readonly #folder: string;
+  readonly #directory: string;
   readonly #options: CrewOptions;
   /** By member name: the number of active faults that allow the member to exit. */
-  readonly #hurt = new Map<string, number>();
+  readonly #allowedExits = new Map<string, number>();
   readonly #onStop: (() => void)[] = [];
   readonly #ends = new Map<string, number>();
   #stopping = false;
 
-  private constructor(cluster: Cluster, folder: string, options: CrewOptions) {
+  private constructor(cluster: Cluster, directory: string, options: CrewOptions) {
     this.cluster = cluster;
-    this.#folder = folder;
+    this.#directory = directory;
     this.#options = options;
     for (const member of this.members) this.#watch(member);
   }
 
   static async start(options: CrewOptions): Promise<Crew> {
-    const folder = mkdtempSync(join(tmpdir(), 'synod-chaos-'));
+    const directory = mkdtempSync(join(tmpdir(), 'synod-chaos-'));
     try {
       const cluster = await startCluster({
         ...options.shape,
-        data: join(folder, 'data'),
+        data: join(directory, 'data'),
         portBase: 'free',
         restart: false,
         faults: true,
@@ -82,9 +82,9 @@ export class Crew {
         roleArguments: options.roleArguments,
         signal: options.signal,
       });
-      return new Crew(cluster, folder, options);
+      return new Crew(cluster, directory, options);
     } catch (error) {
-      rmSync(folder, { recursive: true, force: true });
+      rmSync(directory, { recursive: true, force: true });
       throw error;
     }
   }
@@ -109,8 +109,8 @@ export class Crew {
   /** Allows a member to exit without a violation, until the returned function is called. */
   mayEnd(member: Member): () => void {
     const name = nameOf(member);
-    this.#hurt.set(name, (this.#hurt.get(name) ?? 0) + 1);
-    return () => this.#hurt.set(name, (this.#hurt.get(name) ?? 1) - 1);
+    this.#allowedExits.set(name, (this.#allowedExits.get(name) ?? 0) + 1);
+    return () => this.#allowedExits.set(name, (this.#allowedExits.get(name) ?? 1) - 1);
   }
 
   /** Sends members a signal and waits until they have exited. Members that are not running are skipped. */
@@ -142,11 +142,11 @@ export class Crew {
 
   /** Returns a member's whole log. */
   log({ role, id }: Member): string {
-    return readFileSync(join(this.#folder, 'data', 'logs', `${role}-${id}.log`), 'utf8');
+    return readFileSync(join(this.#directory, 'data', 'logs', `${role}-${id}.log`), 'utf8');
   }
 
   /** Returns the last lines of a member's log, joined into one line. */
-  lastWords(member: Member, lines = 5): string {
+  logTail(member: Member, lines = 5): string {
     return this.log(member).trimEnd().split('\n').slice(-lines).join(' ⏎ ').slice(-1_500);
   }
 
@@ -169,13 +169,13 @@ export class Crew {
   }
 
   /** Returns a path inside the run's temporary directory, which is removed when the run ends. */
-  folder(name: string): string {
-    return join(this.#folder, name);
+  tempPath(name: string): string {
+    return join(this.#directory, name);
   }
 
   /** Copies the logs of all members to the directory `to`. */
   keepLogs(to: string): void {
-    cpSync(join(this.#folder, 'data', 'logs'), to, { recursive: true });
+    cpSync(join(this.#directory, 'data', 'logs'), to, { recursive: true });
   }
 
   /** Stops all members and removes the run's temporary directory. */
@@ -186,7 +186,7 @@ export class Crew {
     for (const member of this.members) this.signal(member, 'SIGCONT');
     await this.cluster.stop();
     for (const undo of this.#onStop.reverse()) undo();
-    rmSync(this.#folder, { recursive: true, force: true });
+    rmSync(this.#directory, { recursive: true, force: true });
   }
 
   #watch(member: Member): void {
@@ -194,12 +194,12 @@ export class Crew {
     const isFull = (): boolean => member.data !== undefined && existsSync(join(member.data, BALLAST));
     const wasFull = isFull();
     void this.cluster.ended(member.role, member.id).then(() => {
-      if (this.#stopping || (this.#hurt.get(nameOf(member)) ?? 0) > 0) return;
+      if (this.#stopping || (this.#allowedExits.get(nameOf(member)) ?? 0) > 0) return;
       const end = this.cluster.lastEnd(member.role, member.id);
       if (end.startsWith(NEEDS_SPACE) && (wasFull || isFull())) return this.back([member]);
       if (!BETWEEN_FILES.test(end))
         this.#options.onUnexpectedEnd(
-          `${nameOf(member)} (pid ${pid ?? 'unknown'}) ended although nothing was done to it: ${end}. Its log ends: ${this.lastWords(member)}`,
+          `${nameOf(member)} (pid ${pid ?? 'unknown'}) ended although nothing was done to it: ${end}. Its log ends: ${this.logTail(member)}`,
         );
       const ends = (this.#ends.get(nameOf(member)) ?? 0) + 1;
       this.#ends.set(nameOf(member), ends);

@@ -18,7 +18,7 @@ import { join } from 'node:path';
 import { messageOf } from '../../shared/base/errors.ts';
 import { ANSWER_MS_MAX, BALLAST, nameOf, PATIENCE_MS, within } from './crew.ts';
 import type { Crew, Member } from './crew.ts';
-import type { Fault, FaultKind, Ground, Skipped } from './fault.ts';
+import type { Fault, FaultKind, FaultContext, Skipped } from './fault.ts';
 
 /** Milliseconds to wait for the sync that is to fail. It is not a violation if none happens. */
 const SYNC_MS_MAX = 10_000;
@@ -41,7 +41,7 @@ const LARGE_MAX = 48;
 const LARGE_MS_MAX = 20_000;
 
 /** Tries to run a program. Returns undefined if it succeeds, otherwise the error message. */
-function works(command: string, args: readonly string[]): string | undefined {
+function tryToRun(command: string, args: readonly string[]): string | undefined {
   try {
     execFileSync(command, args, { stdio: ['ignore', 'ignore', 'pipe'], timeout: 10_000 });
     return undefined;
@@ -50,20 +50,20 @@ function works(command: string, args: readonly string[]): string | undefined {
   }
 }
 
-export function syncErrors(ground: Ground): FaultKind | Skipped {
+export function syncErrors(context: FaultContext): FaultKind | Skipped {
   const name = 'sync error';
-  const why = works('strace', ['-o', '/dev/null', '-e', 'inject=fdatasync:error=EIO:when=1', 'true']);
+  const why = tryToRun('strace', ['-o', '/dev/null', '-e', 'inject=fdatasync:error=EIO:when=1', 'true']);
   if (why !== undefined) return { name, why: `strace cannot inject errors here: ${why}` };
   const draw: FaultKind['draw'] = (random) =>
-    syncError(ground, random.pick(ground.crew.of('acceptor')), 1 + random.below(3));
+    syncError(context, random.pick(context.crew.of('acceptor')), 1 + random.below(3));
   return { name, weight: 2, draw };
 }
 
 /** R4: makes one fdatasync fail. The acceptor must exit at once, and its restart must recover the journal. */
-function syncError(ground: Ground, member: Member, nth: number): Fault {
-  const { crew, signal } = ground;
+function syncError(context: FaultContext, member: Member, nth: number): Fault {
+  const { crew, signal } = context;
   let allowed = (): void => undefined;
-  const out = crew.folder(`strace-${member.id}`);
+  const out = crew.tempPath(`strace-${member.id}`);
   return {
     kind: 'sync error',
     members: [member],
@@ -93,7 +93,7 @@ function syncError(ground: Ground, member: Member, nth: number): Fault {
       const hit = isHit();
       const ended = hit === true && (await within(PATIENCE_MS, signal, isGone)) === true;
       if (hit === true && !ended && !signal.aborted)
-        ground.violation(`${nameOf(member)} runs on although its sync failed: ${crew.lastWords(member)}`);
+        context.violation(`${nameOf(member)} runs on although its sync failed: ${crew.logTail(member)}`);
       return hit === true ? undefined : 'no sync came';
     },
     async end() {
@@ -108,33 +108,33 @@ function syncError(ground: Ground, member: Member, nth: number): Fault {
  * Prepares the full-disk fault: stops one acceptor gracefully, moves its data directory to a small tmpfs, and restarts
  * it.
  */
-export async function fullDisks(ground: Ground): Promise<FaultKind | Skipped> {
-  const { crew } = ground;
+export async function fullDisks(context: FaultContext): Promise<FaultKind | Skipped> {
+  const { crew } = context;
   const name = 'full disk';
   const member = crew.of('acceptor').at(-1) as Member;
-  const folder = member.data as string;
-  const trial = crew.folder('tmpfs-trial');
+  const directory = member.data as string;
+  const trial = crew.tempPath('tmpfs-trial');
   mkdirSync(trial);
-  const why = works('mount', ['-t', 'tmpfs', '-o', 'size=1m', 'tmpfs', trial]);
+  const why = tryToRun('mount', ['-t', 'tmpfs', '-o', 'size=1m', 'tmpfs', trial]);
   if (why !== undefined) return { name, why: `no file system can be mounted here: ${why}` };
   execFileSync('umount', [trial]);
   await crew.end([member], 'SIGTERM');
-  renameSync(folder, `${folder}.moved`);
-  mkdirSync(folder, { mode: 0o700 });
-  execFileSync('mount', ['-t', 'tmpfs', '-o', `size=${TMPFS},mode=700`, 'tmpfs', folder]);
+  renameSync(directory, `${directory}.moved`);
+  mkdirSync(directory, { mode: 0o700 });
+  execFileSync('mount', ['-t', 'tmpfs', '-o', `size=${TMPFS},mode=700`, 'tmpfs', directory]);
   // Unmount lazily, so that a process that is still exiting does not block the cleanup.
-  crew.onStop(() => execFileSync('umount', ['-l', folder]));
-  cpSync(`${folder}.moved`, folder, { recursive: true, filter: (path) => !path.endsWith('.sock') });
+  crew.onStop(() => execFileSync('umount', ['-l', directory]));
+  cpSync(`${directory}.moved`, directory, { recursive: true, filter: (path) => !path.endsWith('.sock') });
   await crew.back([member]);
   await crew.cluster.ready([member]);
-  return { name, weight: 1, draw: () => fullDisk(ground, member, join(folder, BALLAST)) };
+  return { name, weight: 1, draw: () => fullDisk(context, member, join(directory, BALLAST)) };
 }
 
 /**
  * R4: fills the disk. Without space for its next segment the acceptor must refuse work, and it must resume without a
  * restart when space returns.
  */
-function fullDisk({ crew, workload, signal, violation }: Ground, member: Member, ballast: string): Fault {
+function fullDisk({ crew, workload, signal, violation }: FaultContext, member: Member, ballast: string): Fault {
   let pid: number | undefined;
   return {
     kind: 'full disk',
@@ -159,12 +159,12 @@ function fullDisk({ crew, workload, signal, violation }: Ground, member: Member,
       let what = 'never says whether it takes new slots';
       const room = await within(PATIENCE_MS, signal, async () => {
         if (pid === undefined || crew.pid(member) !== pid) return true;
-        const said = await hasRoom(crew, member);
-        if (said === false) what = 'still takes no new slots';
-        return said === true ? true : undefined;
+        const reported = await hasRoom(crew, member);
+        if (reported === false) what = 'still takes no new slots';
+        return reported === true ? true : undefined;
       });
       if (room === undefined && !signal.aborted)
-        violation(`${nameOf(member)} has space again and ${what}: ${crew.lastWords(member)}`);
+        violation(`${nameOf(member)} has space again and ${what}: ${crew.logTail(member)}`);
       return undefined;
     },
   };
@@ -196,8 +196,8 @@ async function hasRoom(crew: Crew, member: Member): Promise<boolean | undefined>
   try {
     const { body } = await crew.page(member, '/metrics', ANSWER_MS_MAX);
     const value = (name: string): number | undefined => {
-      const said = new RegExp(`^synod_acceptor_${name}(?:\\{[^}]*\\})? (\\d+)`, 'm').exec(body)?.[1];
-      return said === undefined ? undefined : Number(said);
+      const reported = new RegExp(`^synod_acceptor_${name}(?:\\{[^}]*\\})? (\\d+)`, 'm').exec(body)?.[1];
+      return reported === undefined ? undefined : Number(reported);
     };
     const [room, bytes] = [value('journal_has_room'), value('journal_bytes')];
     return room === undefined || bytes === undefined ? undefined : room === 1 || bytes > JOURNAL_MIB * MIB;

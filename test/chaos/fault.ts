@@ -4,7 +4,7 @@ import type { Crew, Member } from './crew.ts';
 import type { Workload } from './workload.ts';
 
 /** The parts of a run that faults use. */
-export interface Ground {
+export interface FaultContext {
   readonly crew: Crew;
   readonly workload: Workload;
   /** Aborted when the run is cancelled, which ends all waits. */

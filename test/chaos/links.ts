@@ -10,7 +10,7 @@ import type { FaultPeer, NewFault } from '../../shared/client/faults.ts';
 import type { TlsFiles } from '../../shared/client/index.ts';
 import { nameOf, pause } from './crew.ts';
 import type { Crew, Member } from './crew.ts';
-import type { Fault, FaultKind, Ground } from './fault.ts';
+import type { Fault, FaultKind, FaultContext } from './fault.ts';
 import { leaderOf } from './processes.ts';
 
 const ALL: FaultPeer = { role: undefined, id: undefined };
@@ -33,29 +33,29 @@ interface Order {
   readonly fault: Pick<NewFault, 'action' | 'peers' | 'direction'>;
 }
 
-export function linkFaults(ground: Ground): FaultKind[] {
-  const { crew } = ground;
+export function linkFaults(context: FaultContext): FaultKind[] {
+  const { crew } = context;
   const one = (random: Prng): Member => random.pick(crew.members);
-  const leader = (): Member => leaderOf(ground)[0] as Member;
+  const leader = (): Member => leaderOf(context)[0] as Member;
   const way = (random: Prng): NewFault['direction'] => random.pick(['both', 'both', 'in', 'out'] as const);
-  const make = (kind: string, text: string, orders: readonly Order[]): Fault => linkFault(ground, kind, text, orders);
+  const make = (kind: string, text: string, orders: readonly Order[]): Fault => linkFault(context, kind, text, orders);
   const isolate = (member: Member, direction: NewFault['direction']): Fault =>
     make('cut', `${nameOf(member)} is cut off${oneWay(direction)}`, [
       { member, fault: { action: CUT, peers: [ALL], direction } },
     ]);
   const messages = (kind: string, what: string, action: NewFault['action'], random: Prng): Fault => {
-    const hurt = crew.members.filter(() => random.chance(0.4));
-    const members = hurt.length === 0 ? [one(random)] : hurt;
+    const drawn = crew.members.filter(() => random.chance(0.4));
+    const members = drawn.length === 0 ? [one(random)] : drawn;
     const orders = members.map((member) => ({ member, fault: { action, peers: [ALL], direction: way(random) } }));
     return make(kind, `${what} at ${members.map(nameOf).join(', ')}`, orders);
   };
   return [
     { name: 'cut off one', weight: 3, draw: (random) => isolate(one(random), way(random)) },
     { name: 'cut off the leader', weight: 3, draw: (random) => isolate(leader(), way(random)) },
-    { name: 'cut roles apart', weight: 2, draw: (random) => apart(crew, random, make) },
+    { name: 'cut roles apart', weight: 2, draw: (random) => cutFromRole(crew, random, make) },
     { name: 'cut in halves', weight: 2, draw: (random) => halves(crew, random, false, make) },
     { name: 'cut with a bridge', weight: 2, draw: (random) => halves(crew, random, true, make) },
-    { name: 'cut and flap', weight: 2, draw: (random) => flapping(ground, one(random), random) },
+    { name: 'cut and flap', weight: 2, draw: (random) => flapping(context, one(random), random) },
     { name: 'drop', weight: 2, draw: (random) => drop(random, messages) },
     { name: 'delay', weight: 2, draw: (random) => delay(random, messages) },
   ];
@@ -78,7 +78,7 @@ function delay(random: Prng, messages: Messages): Fault {
 }
 
 /** Cuts one proposer or learner off from all members of one role. */
-function apart(crew: Crew, random: Prng, make: Make): Fault {
+function cutFromRole(crew: Crew, random: Prng, make: Make): Fault {
   const member = random.pick([...crew.of('proposer'), ...crew.of('learner')]);
   const role = random.pick(['acceptor', 'proposer', 'learner'] as const);
   const peers = [{ role, id: undefined }];
@@ -103,7 +103,7 @@ function halves(crew: Crew, random: Prng, hasBridge: boolean, make: Make): Fault
   return make('cut', `${left.join(', ') || 'nobody'} cut off from the rest${between}`, orders);
 }
 
-function flapping({ crew, signal }: Ground, member: Member, random: Prng): Fault {
+function flapping({ crew, signal }: FaultContext, member: Member, random: Prng): Fault {
   const orders: Order[] = [{ member, fault: { action: CUT, peers: [ALL], direction: 'both' } }];
   const pausesMs = Array.from({ length: 2 * FLAPS }, () => 50 + random.below(FLAP_MS_MAX));
   return {
@@ -122,7 +122,7 @@ function flapping({ crew, signal }: Ground, member: Member, random: Prng): Fault
   };
 }
 
-function linkFault({ crew }: Ground, kind: string, text: string, orders: readonly Order[]): Fault {
+function linkFault({ crew }: FaultContext, kind: string, text: string, orders: readonly Order[]): Fault {
   const members = orders.map(({ member }) => member);
   return {
     kind,
@@ -140,7 +140,7 @@ function linkFault({ crew }: Ground, kind: string, text: string, orders: readonl
 async function order(crew: Crew, orders: readonly Order[]): Promise<number> {
   const taken = await Promise.all(
     orders.map(({ member, fault }) =>
-      reached(() => faults.add(member.grpc, { ...fault, id: 'chaos', forMs: FOR_MS }, ...toldWith(crew))),
+      reached(() => faults.add(member.grpc, { ...fault, id: 'chaos', forMs: FOR_MS }, ...callOptions(crew))),
     ),
   );
   return taken.filter(Boolean).length;
@@ -156,7 +156,7 @@ export async function heal(crew: Crew, members: readonly Member[], timeoutMs?: n
   const healed = await Promise.all(
     members.map(async (member) =>
       crew.pid(member) !== undefined &&
-      (await reached(() => faults.heal(member.grpc, [], ...toldWith(crew, timeoutMs))))
+      (await reached(() => faults.heal(member.grpc, [], ...callOptions(crew, timeoutMs))))
         ? []
         : [member],
     ),
@@ -164,7 +164,7 @@ export async function heal(crew: Crew, members: readonly Member[], timeoutMs?: n
   return healed.flat();
 }
 
-function toldWith({ cluster: { tls } }: Crew, timeoutMs?: number): [timeoutMs: number, tls: TlsFiles | undefined] {
+function callOptions({ cluster: { tls } }: Crew, timeoutMs?: number): [timeoutMs: number, tls: TlsFiles | undefined] {
   return [timeoutMs ?? (tls === undefined ? TIMEOUT_MS : TLS_TIMEOUT_MS), tls];
 }
 

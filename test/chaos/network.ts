@@ -7,7 +7,7 @@ import type { Prng } from '../support/prng.ts';
 import { messageOf } from '../../shared/base/errors.ts';
 import { nameOf } from './crew.ts';
 import type { Member } from './crew.ts';
-import type { Fault, FaultKind, Ground, Skipped } from './fault.ts';
+import type { Fault, FaultKind, FaultContext, Skipped } from './fault.ts';
 
 /** The environment variable that is set when the run is inside its own namespaces. */
 const MARK = 'SYNOD_CHAOS_NAMESPACE';
@@ -42,7 +42,7 @@ export function inOwnNetwork(): Promise<number> {
   });
 }
 
-export function networkFaults({ crew }: Ground, why: string | undefined): (FaultKind | Skipped)[] {
+export function networkFaults({ crew }: FaultContext, why: string | undefined): (FaultKind | Skipped)[] {
   if (why !== undefined) return [{ name: 'network', why }];
   const one = (random: Prng): Member => random.pick(crew.members);
   const refused = ['-j', 'REJECT', '--reject-with', 'tcp-reset'];

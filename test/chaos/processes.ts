@@ -2,21 +2,21 @@
 import type { Prng } from '../support/prng.ts';
 import { nameOf, pause } from './crew.ts';
 import type { Crew, Member } from './crew.ts';
-import type { Fault, FaultKind, Ground } from './fault.ts';
+import type { Fault, FaultKind, FaultContext } from './fault.ts';
 
 /** How many restarts a crash loop kills, and the maximum milliseconds between each restart and its kill. */
 const CRASHES = 3;
 const CRASH_MS_MAX = 600;
 
 /** Returns all kinds of process faults. */
-export function processFaults(ground: Ground): FaultKind[] {
-  const { crew } = ground;
+export function processFaults(context: FaultContext): FaultKind[] {
+  const { crew } = context;
   const one = (random: Prng): Member[] => [random.pick(crew.members)];
   const some = (random: Prng): Member[] => {
     const drawn = crew.members.filter(() => random.chance(0.4));
     return drawn.length === 0 ? one(random) : drawn;
   };
-  const leader = (): Member[] => leaderOf(ground);
+  const leader = (): Member[] => leaderOf(context);
   return [
     { name: 'kill one', weight: 4, draw: (random) => kill(crew, one(random)) },
     { name: 'kill the leader', weight: 3, draw: () => kill(crew, leader()) },
@@ -24,7 +24,7 @@ export function processFaults(ground: Ground): FaultKind[] {
     { name: 'kill all', weight: 1, draw: () => kill(crew, crew.members) },
     { name: 'stop one', weight: 3, draw: (random) => stop(crew, one(random)) },
     { name: 'stop several', weight: 1, draw: (random) => stop(crew, some(random)) },
-    { name: 'crash loop', weight: 2, draw: (random) => crashLoop(ground, one(random), random) },
+    { name: 'crash loop', weight: 2, draw: (random) => crashLoop(context, one(random), random) },
     { name: 'pause one', weight: 3, draw: (random) => pauseOf(crew, one(random)) },
     { name: 'pause the leader', weight: 3, draw: () => pauseOf(crew, leader()) },
     { name: 'pause several', weight: 1, draw: (random) => pauseOf(crew, some(random)) },
@@ -32,7 +32,7 @@ export function processFaults(ground: Ground): FaultKind[] {
 }
 
 /** Returns the proposer that the latest response named as leader, or the first proposer if none has been named. */
-export function leaderOf({ crew, workload }: Ground): Member[] {
+export function leaderOf({ crew, workload }: FaultContext): Member[] {
   const proposers = crew.of('proposer');
   const named = proposers.filter(({ id }) => id === workload.leader);
   return named.length > 0 ? named : proposers.slice(0, 1);
@@ -71,7 +71,7 @@ async function back(crew: Crew, members: readonly Member[]): Promise<undefined> 
   await crew.back(members);
 }
 
-function crashLoop({ crew, signal }: Ground, members: readonly Member[], random: Prng): Fault {
+function crashLoop({ crew, signal }: FaultContext, members: readonly Member[], random: Prng): Fault {
   const pausesMs = Array.from({ length: CRASHES }, () => random.below(CRASH_MS_MAX));
   return {
     kind: 'kill',

@@ -13,7 +13,7 @@ import { HOST } from '../../shared/client/local-ports.ts';
 import { MEMBERS_PORT } from '../../shared/rpc/tls/membership.ts';
 import { ANSWER_MS_MAX, nameOf, PATIENCE_MS, pause, pemOf, within } from './crew.ts';
 import type { Crew, Member } from './crew.ts';
-import type { FaultKind, Ground } from './fault.ts';
+import type { FaultKind, FaultContext } from './fault.ts';
 
 /**
  * Maximum duration of a torn pair: long enough that a member sometimes reads it twice, which makes it log the problem.
@@ -34,7 +34,7 @@ const keysOf = ({ cluster }: Crew): KeyDirectory | undefined =>
 /**
  * Returns the fault that renews all certificates at once, like `synodctl cert issue`. Returns no faults without TLS.
  */
-export function renewals({ crew }: Ground): FaultKind[] {
+export function renewals({ crew }: FaultContext): FaultKind[] {
   const keys = keysOf(crew);
   if (keys === undefined) return [];
   const renewal = {
@@ -51,7 +51,7 @@ export function renewals({ crew }: Ground): FaultKind[] {
  * Returns the fault in which a renewal writes only one of its two files. A member cannot start in that state, so this
  * runs in the same sequence as the process faults and never overlaps them.
  */
-export function tornPairs({ crew, signal }: Ground): FaultKind[] {
+export function tornPairs({ crew, signal }: FaultContext): FaultKind[] {
   const keys = keysOf(crew);
   if (keys === undefined) return [];
   const draw: FaultKind['draw'] = (random) => {
@@ -90,7 +90,7 @@ export function takenBy(crew: Crew): number {
  * Renews all certificates once more after the faults, and checks that every member presents its new one on each port
  * without a restart.
  */
-export async function lastRenewal({ crew, signal, violation }: Ground): Promise<void> {
+export async function lastRenewal({ crew, signal, violation }: FaultContext): Promise<void> {
   const keys = keysOf(crew);
   if (keys === undefined) return;
   await renew(crew, keys, [...crew.members.map(certified), OPERATOR]);

@@ -11,7 +11,7 @@ import { CHANGE, Changes, LOST_DISK } from './changes.ts';
 import { ANSWER_MS_MAX, Crew, nameOf, PATIENCE_MS, pause, within } from './crew.ts';
 import type { Shape } from './crew.ts';
 import { fullDisks, JOURNAL_MIB, syncErrors } from './disks.ts';
-import type { Fault, FaultKind, Ground, Skipped } from './fault.ts';
+import type { Fault, FaultKind, FaultContext, Skipped } from './fault.ts';
 import { History } from './history.ts';
 import { heal, linkFaults } from './links.ts';
 import { networkFaults } from './network.ts';
@@ -117,30 +117,30 @@ async function inCluster(
   const now = (): number => performance.now() - began;
   const workload = new Workload({ crew, history, clients, rate, seed, now });
   const store = new StoreWorkload({ crew, timeline: history, clients, rate: STORE_PART * rate, seed, now });
-  const ground: Ground = { crew, workload, signal, violation };
-  const changes = new Changes(ground);
+  const context: FaultContext = { crew, workload, signal, violation };
+  const changes = new Changes(context);
   const faults: FaultRecord[] = [];
   let kinds: Kinds;
   let okBeforeFaults: number;
   let renewalsTaken: number | undefined;
   try {
-    kinds = await kindsOf(ground, changes, options);
+    kinds = await kindsOf(context, changes, options);
     await calm(history, signal);
     okBeforeFaults = history.ok;
     const end = now() + 1_000 * seconds;
-    const hurting = { ground, faults, now, end, say, gapMs: GAP_MS, holdMs: HOLD_MS };
-    const renewing = { ...hurting, gapMs: RENEWAL_GAP_MS, holdMs: [0, 1] as const };
+    const loop = { context, faults, now, end, say, gapMs: GAP_MS, holdMs: HOLD_MS };
+    const renewing = { ...loop, gapMs: RENEWAL_GAP_MS, holdMs: [0, 1] as const };
     await Promise.all([
-      hurt({ ...hurting, kinds: kinds.processes, random: new Prng(seed) }),
-      hurt({ ...hurting, kinds: kinds.links, random: new Prng(seed + 1) }),
-      hurt({ ...hurting, kinds: kinds.shortages, random: new Prng(seed + 2) }),
-      hurt({ ...renewing, kinds: renewals(ground), random: new Prng(seed + 3) }),
-      hurt({ ...renewing, gapMs: CHANGE_GAP_MS, kinds: kinds.changes, random: new Prng(seed + 4) }),
+      injectFaults({ ...loop, kinds: kinds.processes, random: new Prng(seed) }),
+      injectFaults({ ...loop, kinds: kinds.links, random: new Prng(seed + 1) }),
+      injectFaults({ ...loop, kinds: kinds.shortages, random: new Prng(seed + 2) }),
+      injectFaults({ ...renewing, kinds: renewals(context), random: new Prng(seed + 3) }),
+      injectFaults({ ...renewing, gapMs: CHANGE_GAP_MS, kinds: kinds.changes, random: new Prng(seed + 4) }),
     ]);
     say('All faults are undone; waiting for everything to come back …');
-    await comesBack(ground, changes, history);
+    await awaitRecovery(context, changes, history);
     renewalsTaken = options.tls ? takenBy(crew) : undefined;
-    await lastRenewal(ground);
+    await lastRenewal(context);
     await store.finish(violation, signal);
   } finally {
     await Promise.all([workload.stop(), store.stop()]);
@@ -160,8 +160,8 @@ async function inCluster(
   for (const text of await notRemoved(crew, removed, signal)) violation(text);
   say(`Judging ${history.moments.length} operations …`);
   const judgement = judge(history, copies, store.history);
-  const hurts = faults.filter(({ kind }) => kind !== 'renewal').length;
-  const vacuous = vacuousness(history.ok, okBeforeFaults, hurts, seconds, renewalsTaken);
+  const faultCount = faults.filter(({ kind }) => kind !== 'renewal').length;
+  const vacuous = vacuousness(history.ok, okBeforeFaults, faultCount, seconds, renewalsTaken);
   if (kinds.changes.length > 0 && seconds >= CHANGED_SECONDS && changes.number === 1)
     vacuous.push('vacuous: the configuration never changed');
   const all = [...violations, ...judgement.violations, ...vacuous];
@@ -229,17 +229,17 @@ interface Kinds {
   readonly skipped: readonly Skipped[];
 }
 
-async function kindsOf(ground: Ground, changes: Changes, { only, noNetwork }: RunOptions): Promise<Kinds> {
+async function kindsOf(context: FaultContext, changes: Changes, { only, noNetwork }: RunOptions): Promise<Kinds> {
   const isWanted = ({ name }: { readonly name: string }): boolean => only?.test(name) ?? true;
-  const links = [...linkFaults(ground), ...networkFaults(ground, noNetwork)].filter(isWanted);
-  const all: (FaultKind | Skipped)[] = [...processFaults(ground), ...tornPairs(ground)].filter(isWanted);
-  if (isWanted({ name: 'sync error' })) all.push(syncErrors(ground));
-  if (isWanted({ name: 'full disk' })) all.push(await fullDisks(ground));
+  const links = [...linkFaults(context), ...networkFaults(context, noNetwork)].filter(isWanted);
+  const all: (FaultKind | Skipped)[] = [...processFaults(context), ...tornPairs(context)].filter(isWanted);
+  if (isWanted({ name: 'sync error' })) all.push(syncErrors(context));
+  if (isWanted({ name: 'full disk' })) all.push(await fullDisks(context));
   if (isWanted({ name: LOST_DISK })) all.push(changes.lostDisks());
   const operator = isWanted({ name: CHANGE }) ? [await changes.operator()] : [];
   const able = (kinds: readonly (FaultKind | Skipped)[]): FaultKind[] =>
     kinds.flatMap((each) => ('why' in each ? [] : [each]));
-  const short = shortages(ground).filter(isWanted);
+  const short = shortages(context).filter(isWanted);
   const skipped = [...all, ...links, ...short].flatMap((each) => ('why' in each ? [each] : []));
   return { processes: able(all), links: able(links), shortages: able(short), changes: operator, skipped };
 }
@@ -249,8 +249,8 @@ async function calm(history: History, signal: AbortSignal): Promise<void> {
   await within(PATIENCE_MS, signal, () => (history.ok >= OK_BEFORE_MIN ? true : undefined));
 }
 
-interface Hurting {
-  readonly ground: Ground;
+interface FaultLoop {
+  readonly context: FaultContext;
   readonly kinds: readonly FaultKind[];
   readonly faults: FaultRecord[];
   readonly now: () => number;
@@ -263,8 +263,18 @@ interface Hurting {
 }
 
 /** Injects randomly drawn faults one after another until the time is up. */
-async function hurt({ ground, kinds, faults, now, end, random, gapMs, holdMs, say }: Hurting): Promise<void> {
-  const { signal, workload } = ground;
+async function injectFaults({
+  context,
+  kinds,
+  faults,
+  now,
+  end,
+  random,
+  gapMs,
+  holdMs,
+  say,
+}: FaultLoop): Promise<void> {
+  const { signal, workload } = context;
   if (kinds.length === 0) return;
   const between = ([least, most]: readonly [number, number]): number => least + random.below(most - least);
   for (;;) {
@@ -283,19 +293,19 @@ async function hurt({ ground, kinds, faults, now, end, random, gapMs, holdMs, sa
       note: undefined,
     };
     faults.push(record);
-    await happen(fault, record, hold, signal);
+    await injectAndUndo(fault, record, hold, signal);
     record.endedMs = now();
     say(`${(record.beganMs / 1_000).toFixed(1).padStart(7)} s  ${record.text}${noteOf(record)}`);
   }
 }
 
-async function happen(fault: Fault, record: FaultRecord, holdMs: number, signal: AbortSignal): Promise<void> {
+async function injectAndUndo(fault: Fault, record: FaultRecord, holdMs: number, signal: AbortSignal): Promise<void> {
   try {
     record.note = await fault.begin();
     await pause(holdMs, signal);
   } finally {
-    const said = await fault.end();
-    record.note = [record.note ?? [], said ?? []].flat().join('; ') || undefined;
+    const endNote = await fault.end();
+    record.note = [record.note ?? [], endNote ?? []].flat().join('; ') || undefined;
   }
 }
 
@@ -307,7 +317,11 @@ function weighted(kinds: readonly FaultKind[], random: Prng): FaultKind {
 }
 
 /** Restarts and heals all members, then checks that they become ready and that client operations succeed again. */
-async function comesBack({ crew, signal, violation }: Ground, changes: Changes, history: History): Promise<void> {
+async function awaitRecovery(
+  { crew, signal, violation }: FaultContext,
+  changes: Changes,
+  history: History,
+): Promise<void> {
   await crew.back(crew.members);
   const healed = async (): Promise<true | undefined> =>
     (await heal(crew, crew.members, ANSWER_MS_MAX)).length === 0 ? true : undefined;

@@ -6,9 +6,9 @@ import { execFileSync } from 'node:child_process';
 import { readdirSync, readFileSync } from 'node:fs';
 import { nameOf } from './crew.ts';
 import type { Crew, Member } from './crew.ts';
-import type { Fault, FaultKind, Ground, Skipped } from './fault.ts';
+import type { Fault, FaultKind, FaultContext, Skipped } from './fault.ts';
 
-export function shortages({ crew }: Ground): (FaultKind | Skipped)[] {
+export function shortages({ crew }: FaultContext): (FaultKind | Skipped)[] {
   const name = 'no files';
   try {
     limitFiles(process.pid, limitOf(process.pid));
@@ -28,7 +28,7 @@ export function shortages({ crew }: Ground): (FaultKind | Skipped)[] {
  * members are targeted, because a starting process needs file descriptors to load its own code.
  */
 function noFiles(crew: Crew, member: Member, without: Set<number>): Fault {
-  let hurt: { readonly pid: number; readonly limit: string } | undefined;
+  let lowered: { readonly pid: number; readonly limit: string } | undefined;
   return {
     kind: 'no files',
     text: `${nameOf(member)} can open no more files and connections`,
@@ -41,7 +41,7 @@ function noFiles(crew: Crew, member: Member, without: Set<number>): Fault {
       try {
         const limit = limitOf(pid);
         limitFiles(pid, String(readdirSync(`/proc/${pid}/fd`).length));
-        hurt = { pid, limit };
+        lowered = { pid, limit };
         without.add(pid);
         return undefined;
       } catch {
@@ -49,10 +49,10 @@ function noFiles(crew: Crew, member: Member, without: Set<number>): Fault {
       }
     },
     end() {
-      if (hurt === undefined) return Promise.resolve(undefined);
-      without.delete(hurt.pid);
+      if (lowered === undefined) return Promise.resolve(undefined);
+      without.delete(lowered.pid);
       // If the process was killed in the meantime, its replacement already has the normal limit.
-      if (crew.pid(member) === hurt.pid) limitFiles(hurt.pid, hurt.limit);
+      if (crew.pid(member) === lowered.pid) limitFiles(lowered.pid, lowered.limit);
       return Promise.resolve(undefined);
     },
   };

@@ -49,9 +49,9 @@ export function playsLog(slotsMax: number): Plays<LogOp> {
         const shown = log.flatMap((value, slot) =>
           value !== undefined && slot >= op.from && slot < op.next ? [`${slot}=${value}`] : [],
         );
-        const said = op.entries.map(({ slot, value }) => `${slot}=${value}`);
+        const returned = op.entries.map(({ slot, value }) => `${slot}=${value}`);
         const isBelow = op.end === undefined || lengthOf(log) <= op.end;
-        return isBelow && shown.join() === said.join() && plays(rest, filled(log, op.next - 1, undefined));
+        return isBelow && shown.join() === returned.join() && plays(rest, filled(log, op.next - 1, undefined));
       }
       case 'end':
         return lengthOf(log) <= op.end && plays(rest, log);

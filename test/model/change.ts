@@ -17,14 +17,14 @@ import { isInherited } from '../../shared/paxos/ballot.ts';
 import { hasBothQuorums } from '../../shared/membership/configuration.ts';
 import type { AcceptorRecord, Promised } from '../../shared/paxos/messages.ts';
 import { canonical } from './canonical.ts';
-import type { Deed } from './deeds.ts';
+import type { Action } from './actions.ts';
 import { historyOf } from './locals.ts';
 import type { Local, LocalTable } from './locals.ts';
 import { AcceptorInWorld, isForAcceptor, LearnerInWorld, LOG, valuesOf } from './nodes.ts';
 import { chosenAt } from './record.ts';
 import type { Report, RunOptions } from './run.ts';
 import { Search } from './search.ts';
-import { describe, textOfDeed } from './trace.ts';
+import { describe, textOfAction } from './trace.ts';
 import type { World } from './world.ts';
 
 export interface Change extends Pick<World, 'name' | 'about' | 'sometimes' | 'isLarge'> {
@@ -244,8 +244,8 @@ async function closedPage({ network, cast }: Search, local: Local): Promise<Prom
   await node.answers({ kind: 'close' });
   for (const { to, body } of network.packets) {
     if (to < 0 || to >= cast.acceptors || !isForAcceptor(body) || !('ballot' in body)) continue;
-    const said = await node.answers({ kind: 'proposer', from: '0', owner: body.ballot, message: body });
-    if (said.length > 0) throw new Error(`R17: a closed acceptor answers: ${body.kind}`);
+    const replies = await node.answers({ kind: 'proposer', from: '0', owner: body.ballot, message: body });
+    if (replies.length > 0) throw new Error(`R17: a closed acceptor answers: ${body.kind}`);
   }
   if ((await node.answers(TIP)).length > 0) throw new Error('R17: a closed acceptor answers a read');
   if (canonical(await handOver()) !== canonical(page)) throw new Error('R17: a closed acceptor changes');
@@ -270,9 +270,9 @@ async function checkHeir(records: Inheritance, chosen: Values, { quorum }: World
   }
   const learner = new LearnerInWorld(quorum);
   const message = { kind: 'fetch', log: LOG, from: 0, to: SLOTS, values: true } as const;
-  for (const said of await heir.answers({ kind: 'learner', from: 'learner', disk: 'disk', message }))
-    for (let from = 0; from < quorum.size && said.kind === 'reply-learner' && said.message.kind === 'votes'; from++) {
-      const [claim] = (await learner.do({ kind: 'hear', from, body: said.message })).claims;
+  for (const reply of await heir.answers({ kind: 'learner', from: 'learner', disk: 'disk', message }))
+    for (let from = 0; from < quorum.size && reply.kind === 'reply-learner' && reply.message.kind === 'votes'; from++) {
+      const [claim] = (await learner.do({ kind: 'hear', from, body: reply.message })).claims;
       if (claim !== undefined) throw new Error(`R9: ${claim.value} is learned because all members inherit it`);
     }
 }
@@ -283,19 +283,19 @@ async function checkHeir(records: Inheritance, chosen: Values, { quorum }: World
  * chosen.
  */
 async function checkConfigured({ cast, network }: Search): Promise<void> {
-  const configured = cast.deeds.id({ kind: 'configured' });
+  const configured = cast.actions.id({ kind: 'configured' });
   for (let place = cast.acceptors; place < cast.tables.length; place++) {
     const table = cast.tables[place] as LocalTable;
-    const heard = network.packets.filter(({ to }) => to === place).map(({ id }) => network.deeds[id] as number);
-    const take = async (from: Local, deed: number, past: readonly number[]): Promise<Local> => {
-      const { outs, claims, complaint, to } = await table.step(from, deed);
+    const heard = network.packets.filter(({ to }) => to === place).map(({ id }) => network.actions[id] as number);
+    const take = async (from: Local, action: number, past: readonly number[]): Promise<Local> => {
+      const { outs, claims, complaint, to } = await table.step(from, action);
       const isEarly = claims.length > 0 || outs.some(({ body }) => body.kind === 'accept' && body.ballot.round > 0);
       if (!isEarly && complaint === undefined) return to;
-      const line = (each: Deed): string =>
-        `     ${cast.nameOf(place)} ${textOfDeed(each, each.kind === 'hear' ? cast.nameOf(each.from) : '')}`;
+      const line = (each: Action): string =>
+        `     ${cast.nameOf(place)} ${textOfAction(each, each.kind === 'hear' ? cast.nameOf(each.from) : '')}`;
       throw new Violated(
         complaint ?? `R17: ${cast.nameOf(place)} counts on promises or votes of the configuration before`,
-        [...past, deed].map((id) => line(cast.deeds.get(id))),
+        [...past, action].map((id) => line(cast.actions.get(id))),
       );
     };
     const checked = new Set<Local>();
@@ -304,7 +304,7 @@ async function checkConfigured({ cast, network }: Search): Promise<void> {
       const next = await take(local, configured, past);
       if (checked.has(next)) continue;
       checked.add(next);
-      for (const deed of [...heard, ...next.offers]) await take(next, deed, [...past, configured]);
+      for (const action of [...heard, ...next.offers]) await take(next, action, [...past, configured]);
     }
   }
 }

@@ -14,13 +14,13 @@ export const modelSources = (): Sources => sourcesFrom('test/model/run.ts');
  * Writes a copy into a directory under `dist`, where its imports find node_modules. Call `remove` when done. Throws if
  * the bug's edit does not match the source.
  */
-export function makeCopy(fault?: Fault): { readonly folder: string; readonly remove: () => void } {
+export function makeCopy(fault?: Fault): { readonly directory: string; readonly remove: () => void } {
   const sources = modelSources();
   const planted = new Map([...sources, ...(fault === undefined ? [] : plant(sources, fault))]);
   mkdirSync(join(ROOT, 'dist'), { recursive: true });
-  const folder = mkdtempSync(join(ROOT, 'dist', 'model-'));
-  writeCopy(folder, new Map([...planted].map(([file, text]) => [file, transpileOnce(text)])));
-  return { folder, remove: () => rmSync(folder, { recursive: true, force: true }) };
+  const directory = mkdtempSync(join(ROOT, 'dist', 'model-'));
+  writeCopy(directory, new Map([...planted].map(([file, text]) => [file, transpileOnce(text)])));
+  return { directory, remove: () => rmSync(directory, { recursive: true, force: true }) };
 }
 
 /** Cache of transpiled code by source text, because copies differ in only a few files. */

@@ -38,7 +38,7 @@ const SLOTS: readonly { readonly entry: Entry; readonly after: object; readonly 
   { entry: command(4, { clear: '' }), after: {}, result: { done: true, value: 2 } },
 ];
 
-type Deed =
+type Action =
   | { readonly kind: 'apply' | 'save' | 'drop' | 'sweep' | 'check' | 'restart' | 'lose a row' }
   /** With `half`, the copy is abandoned after half of its rows. */
   | { readonly kind: 'copy'; readonly from: number; readonly half: boolean };
@@ -92,24 +92,24 @@ class Learner {
     });
   }
 
-  offers(): Deed[] {
+  offers(): Action[] {
     const { next } = this.#progress;
-    const deeds: Deed[] = [{ kind: 'save' }, { kind: 'drop' }, { kind: 'sweep' }];
-    if (this.#running !== undefined || (next < SLOTS.length && !this.#isStopped)) deeds.push({ kind: 'apply' });
-    if (this.#restarts === 0) deeds.push({ kind: 'restart' });
-    if (this.#isDamaged) deeds.push({ kind: 'check' });
-    else deeds.push({ kind: 'lose a row' });
+    const actions: Action[] = [{ kind: 'save' }, { kind: 'drop' }, { kind: 'sweep' }];
+    if (this.#running !== undefined || (next < SLOTS.length && !this.#isStopped)) actions.push({ kind: 'apply' });
+    if (this.#restarts === 0) actions.push({ kind: 'restart' });
+    if (this.#isDamaged) actions.push({ kind: 'check' });
+    else actions.push({ kind: 'lose a row' });
     // A learner copies a log only while it is not applying a slot of that log.
     if (this.#running === undefined && this.#copies === 0)
       for (const from of this.#sources.keys())
         if ((this.#sources[from]?.header.next ?? 0) > next || this.#isStopped)
-          deeds.push({ kind: 'copy', from, half: false }, { kind: 'copy', from, half: true });
-    return deeds;
+          actions.push({ kind: 'copy', from, half: false }, { kind: 'copy', from, half: true });
+    return actions;
   }
 
-  async do(deed: Deed): Promise<void> {
+  async do(action: Action): Promise<void> {
     const store = this.#store;
-    switch (deed.kind) {
+    switch (action.kind) {
       case 'apply':
         this.#running ??= applying(store, this.#progress.next);
         if (this.#running.next().done === true) this.#running = undefined;
@@ -133,7 +133,7 @@ class Learner {
       case 'lose a row':
         return this.#loseRow();
       case 'copy':
-        this.#copy(this.#sources[deed.from] as Source, deed.half);
+        this.#copy(this.#sources[action.from] as Source, action.half);
     }
   }
 
@@ -272,24 +272,24 @@ async function others(): Promise<{ sources: Source[]; digests: (Uint8Array | und
   return { sources, digests };
 }
 
-/** Explores every history of at most `deedsMax` actions. */
-export async function searchStores(deedsMax: number): Promise<StoreReport> {
+/** Explores every history of at most `actionsMax` actions. */
+export async function searchStores(actionsMax: number): Promise<StoreReport> {
   const { sources, digests } = await others();
   const seen = new Set<string>();
   const met = new Map<string, number>();
   let [moves, depth] = [0, 0];
-  let layer: (readonly Deed[])[] = [[]];
+  let layer: (readonly Action[])[] = [[]];
   let violation: StoreReport['violation'];
-  for (; depth <= deedsMax && violation === undefined; depth++) {
-    const next: (readonly Deed[])[] = [];
+  for (; depth <= actionsMax && violation === undefined; depth++) {
+    const next: (readonly Action[])[] = [];
     for (const path of layer) {
       const learner = new Learner(sources);
       try {
         await learner.start();
-        for (const deed of path) await learner.do(deed);
+        for (const action of path) await learner.do(action);
         learner.judge(digests);
       } catch (error) {
-        violation = { complaint: messageOf(error), trace: path.map((deed) => JSON.stringify(deed)) };
+        violation = { complaint: messageOf(error), trace: path.map((action) => JSON.stringify(action)) };
         break;
       }
       for (const mark of learner.marks) if (!met.has(mark)) met.set(mark, depth);
@@ -297,7 +297,7 @@ export async function searchStores(deedsMax: number): Promise<StoreReport> {
       const key = learner.key();
       if (seen.has(key)) continue;
       seen.add(key);
-      for (const deed of learner.offers()) next.push([...path, deed]);
+      for (const action of learner.offers()) next.push([...path, action]);
     }
     layer = next;
   }

@@ -4,7 +4,7 @@
  * replaying its history on a new one.
  */
 import { canonical } from './canonical.ts';
-import type { Deed, Outcome } from './deeds.ts';
+import type { Action, Outcome } from './actions.ts';
 import type { ModelNode } from './nodes.ts';
 
 export interface Local {
@@ -12,7 +12,7 @@ export interface Local {
   readonly table: LocalTable;
   /** The state, and the action, by which this state was first reached. */
   readonly parent: Local | undefined;
-  readonly deed: number;
+  readonly action: number;
   /** Ids of the actions that are possible in this state, other than receiving a message. */
   readonly offers: readonly number[];
   /** Cached transitions by action id; untried actions have no entry. */
@@ -29,19 +29,19 @@ export interface Step extends Outcome {
 }
 
 /** Assigns a number to each distinct action of a world. */
-export class Deeds {
-  readonly all: Deed[] = [];
+export class Actions {
+  readonly all: Action[] = [];
   readonly #ids = new Map<string, number>();
 
-  id(deed: Deed): number {
-    const key = canonical(deed);
+  id(action: Action): number {
+    const key = canonical(action);
     let id = this.#ids.get(key);
-    if (id === undefined) this.#ids.set(key, (id = this.all.push(deed) - 1));
+    if (id === undefined) this.#ids.set(key, (id = this.all.push(action) - 1));
     return id;
   }
 
-  get(id: number): Deed {
-    return this.all[id] as Deed;
+  get(id: number): Action {
+    return this.all[id] as Action;
   }
 }
 
@@ -50,21 +50,21 @@ export class LocalTable {
   readonly all: Local[] = [];
   readonly #byKey = new Map<string, Local>();
   readonly #create: () => ModelNode;
-  readonly #deeds: Deeds;
+  readonly #actions: Actions;
   readonly root: Local;
 
-  constructor(create: () => ModelNode, deeds: Deeds) {
+  constructor(create: () => ModelNode, actions: Actions) {
     this.#create = create;
-    this.#deeds = deeds;
+    this.#actions = actions;
     this.root = this.#intern(create(), undefined, -1);
   }
 
-  #intern(node: ModelNode, parent: Local | undefined, deed: number): Local {
+  #intern(node: ModelNode, parent: Local | undefined, action: number): Local {
     const key = node.key();
     const known = this.#byKey.get(key);
     if (known !== undefined) return known;
-    const offers = node.offers().map((offer) => this.#deeds.id(offer));
-    const local: Local = { id: this.all.length, table: this, parent, deed, offers, next: [], mirrored: [] };
+    const offers = node.offers().map((offer) => this.#actions.id(offer));
+    const local: Local = { id: this.all.length, table: this, parent, action, offers, next: [], mirrored: [] };
     this.all.push(local);
     this.#byKey.set(key, local);
     return local;
@@ -73,25 +73,25 @@ export class LocalTable {
   /** Returns a new node in the given state, by replaying its history. */
   async nodeAt(local: Local): Promise<ModelNode> {
     const node = this.#create();
-    for (const past of historyOf(local)) await node.do(this.#deeds.get(past));
+    for (const past of historyOf(local)) await node.do(this.#actions.get(past));
     return node;
   }
 
   /** Returns the transition for an action, running the state machine unless it is cached. */
-  async step(from: Local, deed: number): Promise<Step> {
-    const known = from.next[deed];
+  async step(from: Local, action: number): Promise<Step> {
+    const known = from.next[action];
     if (known !== undefined) return known;
     const node = await this.nodeAt(from);
-    const outcome = await node.do(this.#deeds.get(deed));
-    const to = outcome.complaint === undefined ? this.#intern(node, from, deed) : from;
+    const outcome = await node.do(this.#actions.get(action));
+    const to = outcome.complaint === undefined ? this.#intern(node, from, action) : from;
     const step: Step = { ...outcome, to, packets: [], isChecked: false };
-    from.next[deed] = step;
+    from.next[action] = step;
     return step;
   }
 }
 
 export function historyOf(local: Local): number[] {
-  const deeds: number[] = [];
-  for (let at = local; at.parent !== undefined; at = at.parent) deeds.push(at.deed);
-  return deeds.reverse();
+  const actions: number[] = [];
+  for (let at = local; at.parent !== undefined; at = at.parent) actions.push(at.action);
+  return actions.reverse();
 }

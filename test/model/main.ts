@@ -103,7 +103,7 @@ async function main(): Promise<number> {
   process.on('exit', copy.remove);
   process.on('SIGINT', () => process.exit(130));
   process.on('SIGTERM', () => process.exit(143));
-  const { WORLDS, run, compare } = (await import(`${copy.folder}/test/model/run.ts`)) as typeof Run;
+  const { WORLDS, run, compare } = (await import(`${copy.directory}/test/model/run.ts`)) as typeof Run;
   if (options.list) {
     for (const world of WORLDS)
       process.stdout.write(`${world.name.padEnd(24)} ${world.about}${world.isLarge ? ' (--all)' : ''}\n`);

@@ -3,7 +3,7 @@
  * never. Loss, duplication and delay therefore need no actions of their own, and resending a message changes nothing.
  */
 import { canonical } from './canonical.ts';
-import type { Out } from './deeds.ts';
+import type { Out } from './actions.ts';
 import type { Step } from './locals.ts';
 import { reportedIn, valuesIn, type Packet } from './record.ts';
 import type { Cast, World } from './world.ts';
@@ -11,7 +11,7 @@ import type { Cast, World } from './world.ts';
 export class Network {
   readonly packets: Packet[] = [];
   /** By packet id: the id of the action that delivers it, or −1 for a packet that is only recorded. */
-  readonly deeds: number[] = [];
+  readonly actions: number[] = [];
   readonly #ids = new Map<string, number>();
   readonly #mirrored: number[][];
   readonly #world: World;
@@ -53,7 +53,7 @@ export class Network {
     this.packets.push({ id, from, to, body, values: valuesIn(body), reported: reportedIn(body) });
     this.#ids.set(key, id);
     const hear = { kind: 'hear', from: this.#cast.positionOf(from), body } as const;
-    this.deeds.push(to < 0 ? -1 : this.#cast.deeds.id(hear));
+    this.actions.push(to < 0 ? -1 : this.#cast.actions.id(hear));
     return id;
   }
 

@@ -19,7 +19,7 @@ import { acceptorLimits } from '../support/acceptor.ts';
 import { AcceptorNode, replay, type Outgoing } from '../../services/acceptor/node.ts';
 import { decodeRecord } from '../../shared/wire/codec/record.ts';
 import { canonical, TIME_BEGIN, TIME_JUMP } from './canonical.ts';
-import type { Claim, Deed, Out, Outcome } from './deeds.ts';
+import type { Claim, Action, Out, Outcome } from './actions.ts';
 import { ModelJournal } from './journal.ts';
 
 export const LOG = 'log';
@@ -34,18 +34,18 @@ export abstract class ModelNode {
   protected isBeyond = false;
 
   /** Returns the actions that are possible now, other than receiving a message. */
-  abstract offers(): Deed[];
+  abstract offers(): Action[];
   abstract key(): string;
-  protected abstract handle(deed: Deed): void | Promise<void>;
+  protected abstract handle(action: Action): void | Promise<void>;
 
-  async do(deed: Deed): Promise<Outcome> {
+  async do(action: Action): Promise<Outcome> {
     this.outs = [];
     this.claims = [];
     this.marks = new Set();
     this.complaint = undefined;
     this.isBeyond = false;
     try {
-      await this.handle(deed);
+      await this.handle(action);
     } catch (error) {
       this.complaint = error instanceof Error ? error.message : String(error);
     }
@@ -68,7 +68,7 @@ export class AcceptorInWorld extends ModelNode {
   /** Votes that were on the disk before the last restart. */
   #votesBefore: AcceptorRecord[] = [];
   /** While set, outgoing messages are collected here for `answers` instead of being sent. */
-  #said: Outgoing[] | undefined;
+  #collected: Outgoing[] | undefined;
 
   /**
    * With `canCrash`, syncs are separate actions until the acceptor has crashed once. Otherwise they happen immediately,
@@ -87,11 +87,11 @@ export class AcceptorInWorld extends ModelNode {
 
   /** Delivers an event outside the search, and returns all messages that the acceptor sends in response. */
   async answers(event: AcceptorEvent): Promise<Outgoing[]> {
-    const said: Outgoing[] = (this.#said = []);
+    const collected: Outgoing[] = (this.#collected = []);
     this.#node.post(event);
     await this.handle({ kind: 'sync' });
     if (this.complaint !== undefined) throw new Error(this.complaint);
-    return said;
+    return collected;
   }
 
   #shell(): AcceptorNode {
@@ -118,27 +118,27 @@ export class AcceptorInWorld extends ModelNode {
     return !this.#canCrash || this.#restarts > 0;
   }
 
-  offers(): Deed[] {
+  offers(): Action[] {
     if (this.#syncsAtOnce) return [];
     const restart = { kind: 'restart', higher: false } as const;
     if (this.#journal.isSynced) return [{ ...restart, keeps: false }];
     return [{ kind: 'sync' }, { ...restart, keeps: false }, { ...restart, keeps: true }];
   }
 
-  protected async handle(deed: Deed): Promise<void> {
-    if (deed.kind === 'sync') this.#journal.sync();
-    else if (deed.kind === 'restart') await this.#restart(deed.keeps);
-    else if (deed.kind === 'hear') this.#hear(deed);
+  protected async handle(action: Action): Promise<void> {
+    if (action.kind === 'sync') this.#journal.sync();
+    else if (action.kind === 'restart') await this.#restart(action.keeps);
+    else if (action.kind === 'hear') this.#hear(action);
     // The acceptor reads old votes from the journal asynchronously; wait until those reads have finished.
     while (this.#journal.takeReads() > 0) await setImmediate();
     if (this.#syncsAtOnce) this.#journal.sync();
   }
 
-  #hear(deed: Deed & { kind: 'hear' }): void {
-    const { body } = deed;
+  #hear(action: Action & { kind: 'hear' }): void {
+    const { body } = action;
     if (!isForAcceptor(body)) return;
-    const owner = 'ballot' in body ? body.ballot : { proposer: deed.from + 1, incarnation: '' };
-    this.#node.post({ kind: 'proposer', from: String(deed.from), owner, message: body });
+    const owner = 'ballot' in body ? body.ballot : { proposer: action.from + 1, incarnation: '' };
+    this.#node.post({ kind: 'proposer', from: String(action.from), owner, message: body });
   }
 
   async #restart(keeps: boolean): Promise<void> {
@@ -153,7 +153,7 @@ export class AcceptorInWorld extends ModelNode {
   }
 
   #send(message: Outgoing): void {
-    if (this.#said !== undefined) return void this.#said.push(message);
+    if (this.#collected !== undefined) return void this.#collected.push(message);
     if (message.kind === 'publish') this.outs.push({ to: 'record', body: message.votes });
     if (message.kind !== 'reply') return;
     const body = message.message;
@@ -312,26 +312,26 @@ export class ProposerInWorld extends ModelNode {
     return new Proposer(owner, this.#quorum, [owner.proposer], bytesOf(NO_OP), PROPOSER_OPTIONS);
   }
 
-  offers(): Deed[] {
+  offers(): Action[] {
     const { protocol, canCrash, finishTo } = this.#limits;
     const asks = this.#restarts > 0 ? this.#limits.asksAfterRestart : this.#limits.asks;
-    const deeds: Deed[] = [{ kind: 'tick' }];
+    const actions: Action[] = [{ kind: 'tick' }];
     const by = protocol === 'opener' ? (this.#asked.length === 0 ? 'multi' : 'fast') : protocol;
     for (const value of asks[this.#asked.length] ?? [])
-      deeds.push({ kind: 'ask', value, protocol: by === 'voter' ? 'fast' : by });
-    if (finishTo > 0 && !this.#wasAskedToFinish) deeds.push({ kind: 'finish', to: finishTo });
+      actions.push({ kind: 'ask', value, protocol: by === 'voter' ? 'fast' : by });
+    if (finishTo > 0 && !this.#wasAskedToFinish) actions.push({ kind: 'finish', to: finishTo });
     // A restart before any ballot was used is equivalent to no restart, so it is not offered.
     if (canCrash && this.#restarts === 0 && this.#ballots.size > 0)
-      for (const higher of [false, true]) deeds.push({ kind: 'restart', keeps: false, higher });
-    return deeds;
+      for (const higher of [false, true]) actions.push({ kind: 'restart', keeps: false, higher });
+    return actions;
   }
 
-  protected handle(deed: Deed): void {
-    switch (deed.kind) {
+  protected handle(action: Action): void {
+    switch (action.kind) {
       case 'ask': {
-        const token = this.#asked.push(deed.value);
-        this.outs.push({ to: 'record', body: { kind: 'asked', value: deed.value } });
-        const { value, protocol } = deed;
+        const token = this.#asked.push(action.value);
+        this.outs.push({ to: 'record', body: { kind: 'asked', value: action.value } });
+        const { value, protocol } = action;
         return this.#step({
           kind: 'propose',
           token,
@@ -348,10 +348,10 @@ export class ProposerInWorld extends ModelNode {
         return this.#step({ kind: 'tick' });
       case 'finish':
         this.#wasAskedToFinish = true;
-        return this.#step({ kind: 'finish', log: LOG, from: 0, to: deed.to });
+        return this.#step({ kind: 'finish', log: LOG, from: 0, to: action.to });
       case 'restart':
         this.#restarts++;
-        this.#incarnation = (deed.higher ? 'c' : '4').repeat(16);
+        this.#incarnation = (action.higher ? 'c' : '4').repeat(16);
         this.#asked = [];
         this.#known = new Known();
         this.#ballots.clear();
@@ -360,7 +360,7 @@ export class ProposerInWorld extends ModelNode {
       case 'configured':
         return this.#step({ kind: 'configured', quorum: this.#quorum });
       case 'hear':
-        if (isForProposer(deed.body)) this.#step({ kind: 'acceptor', from: deed.from, message: deed.body });
+        if (isForProposer(action.body)) this.#step({ kind: 'acceptor', from: action.from, message: action.body });
         return;
       case 'sync':
     }
@@ -479,14 +479,14 @@ export class LearnerInWorld extends ModelNode {
     this.#quorum = quorum;
   }
 
-  offers(): Deed[] {
+  offers(): Action[] {
     return [];
   }
 
-  protected handle(deed: Deed): void {
-    if (deed.kind === 'configured') this.#step({ kind: 'configured', quorum: this.#quorum, source: 0 });
-    if (deed.kind === 'hear' && deed.body.kind === 'votes')
-      this.#step({ kind: 'acceptor', from: deed.from, message: deed.body });
+  protected handle(action: Action): void {
+    if (action.kind === 'configured') this.#step({ kind: 'configured', quorum: this.#quorum, source: 0 });
+    if (action.kind === 'hear' && action.body.kind === 'votes')
+      this.#step({ kind: 'acceptor', from: action.from, message: action.body });
   }
 
   #step(event: LearnerEvent): void {

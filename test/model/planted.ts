@@ -55,7 +55,7 @@ export const PLANTED_IN_MODEL: readonly ModelFault[] = [
   {
     name: 'a ballot without its incarnation',
     world: 'proposer-crash',
-    find: "this.#incarnation = (deed.higher ? 'c' : '4').repeat(16);",
+    find: "this.#incarnation = (action.higher ? 'c' : '4').repeat(16);",
     replace: '',
   },
   {

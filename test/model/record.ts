@@ -6,7 +6,7 @@ import { createHash } from 'node:crypto';
 import { compareBallots, FAST, formatBallot, sameBallot, type Ballot } from '../../shared/paxos/ballot.ts';
 import type { Accept, Promised, Votes } from '../../shared/paxos/messages.ts';
 import { bitCount } from '../../shared/paxos/quorum/quorum.ts';
-import type { Body, Claim } from './deeds.ts';
+import type { Body, Claim } from './actions.ts';
 import { NO_OP, textOf, valuesOf } from './nodes.ts';
 
 /**

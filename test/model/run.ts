@@ -25,10 +25,10 @@ export interface RunOptions {
 /** The replica world of counters.ts. It has too many histories to try them all, so their length is limited. */
 const COUNTERS = {
   name: 'counters',
-  about: 'a learner’s replica with counters; every history of up to 7 deeds',
+  about: 'a learner’s replica with counters; every history of up to 7 actions',
   isLarge: false,
 };
-const COUNTERS_DEEDS = 7;
+const COUNTERS_ACTIONS = 7;
 
 export const WORLDS: readonly Pick<World, 'name' | 'about' | 'isLarge'>[] = [...SMALL, ...CHANGES, COUNTERS];
 
@@ -68,7 +68,7 @@ export async function run(name: string, options: RunOptions, elapsed: () => numb
 
 async function runCounters(elapsed: () => number): Promise<Report> {
   const began = elapsed();
-  const { met, ...rest } = await searchStores(COUNTERS_DEEDS);
+  const { met, ...rest } = await searchStores(COUNTERS_ACTIONS);
   return {
     world: COUNTERS.name,
     ...rest,

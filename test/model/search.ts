@@ -44,7 +44,7 @@ export interface Progress {
 /** A sequence of actions of one node. */
 export interface Move {
   readonly place: number;
-  readonly deeds: readonly number[];
+  readonly actions: readonly number[];
 }
 
 export interface Violation {
@@ -92,7 +92,7 @@ export class Search {
     this.network = new Network(world, this.cast);
     this.#options = options;
     this.#symmetry = new Symmetry(this.cast, this.network);
-    this.#closures = new Closures(this.network, (place, local, deed) => this.step(place, local, deed));
+    this.#closures = new Closures(this.network, (place, local, action) => this.step(place, local, action));
   }
 
   get start(): State {
@@ -101,7 +101,7 @@ export class Search {
 
   async run(): Promise<Result> {
     let isExhausted = true;
-    await this.#visit(this.start, -1, { place: -1, deeds: [] });
+    await this.#visit(this.start, -1, { place: -1, actions: [] });
     while (this.#next.length > 0 && !this.#isBroken && isExhausted) {
       const layer = this.#next;
       this.#next = [];
@@ -150,7 +150,7 @@ export class Search {
       if (this.#judgeSilence(state, id, place, closure)) return false;
       for (const emission of closure.emissions) {
         this.#count++;
-        const move = { place, deeds: emission.deeds };
+        const move = { place, actions: emission.actions };
         const after = await this.#after(state, move, emission);
         if (after.complaint !== undefined) {
           this.#found(after.complaint, id, after.moves);
@@ -176,15 +176,15 @@ export class Search {
   #judgeSilence(state: State, id: number, place: number, closure: Closure): boolean {
     for (const mark of closure.marks) this.#mark(mark);
     if (closure.broken !== undefined) {
-      this.#found(closure.broken.complaint, id, [{ place, deeds: closure.broken.deeds }]);
+      this.#found(closure.broken.complaint, id, [{ place, actions: closure.broken.actions }]);
       return true;
     }
     if (closure.claims.length === 0) return false;
     const sent = this.network.get(state.sent);
-    for (const { claim, deeds } of closure.claims) {
+    for (const { claim, actions } of closure.claims) {
       const complaint = judgeClaim(sent, claim, this.world.needed);
       if (complaint === undefined) continue;
-      this.#found(complaint, id, [{ place, deeds }]);
+      this.#found(complaint, id, [{ place, actions }]);
       return true;
     }
     return false;
@@ -208,10 +208,10 @@ export class Search {
   // ── moves ────────────────────────────────────────────────────────────────────────────────────────────────────────────
 
   /** Returns a node's transition for an action, and on first use verifies that it is symmetric in the acceptors. */
-  async step(place: number, local: Local, deed: number): Promise<Step> {
-    const step = local.next[deed] ?? (await local.table.step(local, deed));
+  async step(place: number, local: Local, action: number): Promise<Step> {
+    const step = local.next[action] ?? (await local.table.step(local, action));
     if (!step.isChecked && this.#options.symmetry && place >= this.cast.acceptors)
-      await this.#symmetry.check(local, deed, step);
+      await this.#symmetry.check(local, action, step);
     step.isChecked = true;
     return step;
   }
@@ -233,7 +233,7 @@ export class Search {
       for (const mark of answer.step.marks) this.#mark(mark);
       ({ complaint, sent } = this.#say(sent, this.network.packetsAt(answer.place, answer.step)));
       if (complaint === undefined) continue;
-      moves.push({ place: answer.place, deeds: [answer.deed] });
+      moves.push({ place: answer.place, actions: [answer.action] });
       break;
     }
     return { state: { nodes, sent }, complaint, moves };
@@ -243,17 +243,17 @@ export class Search {
   async answersIn(
     nodes: readonly Local[],
     sent: readonly number[],
-  ): Promise<{ place: number; deed: number; step: Step }[]> {
-    const answers: { place: number; deed: number; step: Step }[] = [];
+  ): Promise<{ place: number; action: number; step: Step }[]> {
+    const answers: { place: number; action: number; step: Step }[] = [];
     for (const id of sent) {
       const place = (this.network.packets[id] as { to: number }).to;
       if (place < 0 || place >= this.cast.acceptors) continue;
       const local = nodes[place] as Local;
-      const deed = this.network.deeds[id] as number;
-      const step = local.next[deed] ?? (await this.step(place, local, deed));
+      const action = this.network.actions[id] as number;
+      const step = local.next[action] ?? (await this.step(place, local, action));
       if (step.to !== local || step.outs.length === 0 || step.complaint !== undefined) continue;
       if (this.network.packetsAt(place, step).some((packet) => !sent.includes(packet)))
-        answers.push({ place, deed, step });
+        answers.push({ place, action, step });
     }
     return answers;
   }

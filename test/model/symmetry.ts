@@ -49,34 +49,34 @@ export class Symmetry {
     if (known !== undefined) return known;
     if (local.parent === undefined) return (local.mirrored[p] = local);
     const parent = await this.#mirrorLocal(local.parent, p);
-    const step = await local.table.step(parent, this.#mirrorDeed(local.deed, p));
+    const step = await local.table.step(parent, this.#mirrorAction(local.action, p));
     return (local.mirrored[p] = step.to);
   }
 
-  #mirrorDeed(id: number, p: number): number {
-    const deed = this.#cast.deeds.get(id);
-    if (deed.kind !== 'hear') return id;
+  #mirrorAction(id: number, p: number): number {
+    const action = this.#cast.actions.get(id);
+    if (action.kind !== 'hear') return id;
     const order = this.#cast.permutations[p] as readonly number[];
-    return this.#cast.deeds.id({ ...deed, from: order[deed.from] as number });
+    return this.#cast.actions.id({ ...action, from: order[action.from] as number });
   }
 
   /**
    * Throws unless the step is symmetric: under every permutation of the acceptors, the permuted step must reach the
    * permuted state and send the permuted messages.
    */
-  async check(local: Local, deed: number, step: Step): Promise<void> {
+  async check(local: Local, action: number, step: Step): Promise<void> {
     if (step.complaint !== undefined) return;
     for (let p = 1; p < this.#cast.permutations.length; p++) {
-      const image = await local.table.step(await this.#mirrorLocal(local, p), this.#mirrorDeed(deed, p));
+      const image = await local.table.step(await this.#mirrorLocal(local, p), this.#mirrorAction(action, p));
       const to = await this.#mirrorLocal(step.to, p);
-      if (to === image.to && this.#said(step, p) === this.#said(image, 0)) continue;
-      const what = JSON.stringify(this.#cast.deeds.get(deed));
+      if (to === image.to && this.#sentPackets(step, p) === this.#sentPackets(image, 0)) continue;
+      const what = JSON.stringify(this.#cast.actions.get(action));
       throw new Error(`acceptors are not all alike to a machine, so symmetry cannot be used here: ${what}`);
     }
   }
 
   /** Serializes the packets that a step sends, with their receivers permuted by `p`. */
-  #said(step: Step, p: number): string {
+  #sentPackets(step: Step, p: number): string {
     const order = this.#cast.permutations[p] as readonly number[];
     const place = this.#cast.acceptors;
     const outs = step.outs.map((out) => (typeof out.to === 'number' ? { ...out, to: order[out.to] as number } : out));

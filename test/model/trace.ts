@@ -1,6 +1,6 @@
 /** Formats a history, such as a counterexample, as readable lines. */
 import { formatBallot } from '../../shared/paxos/ballot.ts';
-import type { Body, Deed } from './deeds.ts';
+import type { Body, Action } from './actions.ts';
 import type { Local } from './locals.ts';
 import { valuesIn } from './record.ts';
 import type { Move, Search, State } from './search.ts';
@@ -23,9 +23,9 @@ export async function describe(search: Search, moves: readonly Move[]): Promise<
   // acceptor keeps its name in the output.
   let names = search.cast.tables.map((_, place) => place);
   for (const move of moves) {
-    for (const deed of move.deeds) state = await tell(search, state, move.place, deed, names, lines, false);
-    for (const { place, deed } of await search.answersIn(state.nodes, state.sent))
-      state = await tell(search, state, place, deed, names, lines, true);
+    for (const action of move.actions) state = await tell(search, state, move.place, action, names, lines, false);
+    for (const { place, action } of await search.answersIn(state.nodes, state.sent))
+      state = await tell(search, state, place, action, names, lines, true);
     const { state: next, permutation } = await search.standIn(state);
     const order = search.cast.permutations[permutation] as readonly number[];
     names = names.map((_, place) => names[place < search.cast.acceptors ? order.indexOf(place) : place] as number);
@@ -33,7 +33,7 @@ export async function describe(search: Search, moves: readonly Move[]): Promise<
   }
   const heard = new Set(lines.map((line) => line.hears));
   return lines
-    .filter((line) => line.answers === undefined || line.answers.some((said) => heard.has(said)))
+    .filter((line) => line.answers === undefined || line.answers.some((answer) => heard.has(answer)))
     .map((line, i) => `${String(i + 1).padStart(3)}. ${line.text}`);
 }
 
@@ -41,47 +41,47 @@ async function tell(
   search: Search,
   state: State,
   place: number,
-  deedId: number,
+  actionId: number,
   names: readonly number[],
   lines: Line[],
   isAnswer: boolean,
 ): Promise<State> {
   const { cast, network } = search;
   const nameOf = (at: number): string => cast.nameOf(names[at] as number);
-  const step = await search.step(place, state.nodes[place] as Local, deedId);
+  const step = await search.step(place, state.nodes[place] as Local, actionId);
   const ids = network.packetsAt(place, step);
   const fresh = network.get([...new Set(ids)].filter((id) => !state.sent.includes(id)));
-  const said = [...new Set(fresh.map((packet) => textOfBody(packet.body)))];
-  const results = [...said, ...step.claims.map((c) => `tells that ${c.value} is chosen in slot ${c.slot}`)];
+  const messages = [...new Set(fresh.map((packet) => textOfBody(packet.body)))];
+  const results = [...messages, ...step.claims.map((c) => `tells that ${c.value} is chosen in slot ${c.slot}`)];
   if (step.complaint !== undefined) results.push(`stops: ${step.complaint}`);
-  const deed = cast.deeds.get(deedId);
-  const from = deed.kind === 'hear' ? (place < cast.acceptors ? cast.acceptors : 0) + deed.from : place;
-  const text = [`${nameOf(place)} ${textOfDeed(deed, nameOf(from))}`, ...results].join('\n       → ');
+  const action = cast.actions.get(actionId);
+  const from = action.kind === 'hear' ? (place < cast.acceptors ? cast.acceptors : 0) + action.from : place;
+  const text = [`${nameOf(place)} ${textOfAction(action, nameOf(from))}`, ...results].join('\n       → ');
   lines.push({
     text,
     answers: isAnswer ? fresh.map((packet) => `${nameOf(packet.from)} ${textOfBody(packet.body)}`) : undefined,
-    hears: deed.kind === 'hear' ? `${nameOf(from)} ${textOfBody(deed.body)}` : undefined,
+    hears: action.kind === 'hear' ? `${nameOf(from)} ${textOfBody(action.body)}` : undefined,
   });
   const sent = [...new Set([...state.sent, ...ids])].sort((a, b) => a - b);
   return { nodes: state.nodes.map((local, at) => (at === place ? step.to : local)), sent };
 }
 
-export function textOfDeed(deed: Deed, from: string): string {
-  switch (deed.kind) {
+export function textOfAction(action: Action, from: string): string {
+  switch (action.kind) {
     case 'hear':
-      return `hears from ${from}: ${textOfBody(deed.body)}`;
+      return `hears from ${from}: ${textOfBody(action.body)}`;
     case 'ask':
-      return `is asked for ${deed.value}`;
+      return `is asked for ${action.value}`;
     case 'tick':
       return 'waits until all its timers have run out';
     case 'finish':
-      return `is asked to finish the slots below ${deed.to}`;
+      return `is asked to finish the slots below ${action.to}`;
     case 'configured':
       return 'goes on in the next configuration';
     case 'sync':
       return 'has its journal synced';
     case 'restart':
-      return deed.keeps ? 'dies and starts again, with what it wrote last' : 'dies and starts again';
+      return action.keeps ? 'dies and starts again, with what it wrote last' : 'dies and starts again';
   }
 }
 

@@ -3,7 +3,7 @@
  */
 import type { AcceptorRecord } from '../../shared/paxos/messages.ts';
 import type { QuorumSystem } from '../../shared/paxos/quorum/quorum.ts';
-import { Deeds, LocalTable } from './locals.ts';
+import { Actions, LocalTable } from './locals.ts';
 import type { Needed } from './record.ts';
 import { AcceptorInWorld, LearnerInWorld, ProposerInWorld, type ProposerLimits } from './nodes.ts';
 
@@ -40,7 +40,7 @@ export interface World {
  * Interchangeable acceptors share a table.
  */
 export class Cast {
-  readonly deeds = new Deeds();
+  readonly actions = new Actions();
   readonly tables: readonly LocalTable[];
   readonly acceptors: number;
   readonly learnersFrom: number;
@@ -55,12 +55,12 @@ export class Cast {
     const tables: LocalTable[] = [];
     for (let i = 0; i < quorum.size; i++) {
       const alike = i < quorum.size - down && inherited[i] === inherited[i - 1] ? tables[i - 1] : undefined;
-      tables.push(alike ?? new LocalTable(() => new AcceptorInWorld(false, inherited[i]), this.deeds));
+      tables.push(alike ?? new LocalTable(() => new AcceptorInWorld(false, inherited[i]), this.actions));
     }
-    if (acceptorCrashes) tables[0] = new LocalTable(() => new AcceptorInWorld(true), this.deeds);
+    if (acceptorCrashes) tables[0] = new LocalTable(() => new AcceptorInWorld(true), this.actions);
     for (const [position, limits] of proposers.entries())
-      tables.push(new LocalTable(() => new ProposerInWorld(position, quorum, limits), this.deeds));
-    for (let i = 0; i < learners; i++) tables.push(new LocalTable(() => new LearnerInWorld(quorum), this.deeds));
+      tables.push(new LocalTable(() => new ProposerInWorld(position, quorum, limits), this.actions));
+    for (let i = 0; i < learners; i++) tables.push(new LocalTable(() => new LearnerInWorld(quorum), this.actions));
     this.tables = tables;
     this.permutations = permutationsOf(quorum.size).filter((p) => p.every((to, from) => tables[to] === tables[from]));
   }

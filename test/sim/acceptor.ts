@@ -78,7 +78,7 @@ export class SimAcceptor extends SimNode {
    * What other acceptors reported about this one's earlier starts, in their replies to the current start (first
    * configuration only).
    */
-  #told: Remembered[] = [];
+  #reported: Remembered[] = [];
   #caller: Caller | undefined;
   #sessions: Sessions | undefined;
   #followers: Followers | undefined;
@@ -149,7 +149,7 @@ export class SimAcceptor extends SimNode {
     this.begin();
     const start = this.startNumber;
     const { world, disk } = this;
-    this.#told = [];
+    this.#reported = [];
     for (const links of [this.#proposerLinks, this.#learnerLinks, this.#askers]) links.clear();
     this.#sessions = this.#followers = undefined;
     disk.attach({
@@ -237,7 +237,7 @@ export class SimAcceptor extends SimNode {
   async #open(start: number): Promise<void> {
     const { world, disk } = this;
     const { segmentBytes, segments } = world.setup;
-    const folder = await openDataDirectory(
+    const directory = await openDataDirectory(
       disk.memory,
       {
         ...this.#owner(),
@@ -262,11 +262,11 @@ export class SimAcceptor extends SimNode {
       },
     );
     if (!this.lives(start)) return;
-    disk.id = folder.disk;
+    disk.id = directory.disk;
     this.#showState();
     const limits = acceptorLimits();
     const own = new Configurations(
-      this.#watched(folder, start),
+      this.#watched(directory, start),
       {
         id: this.id,
         first: {
@@ -300,13 +300,13 @@ export class SimAcceptor extends SimNode {
   }
 
   /** Wraps the data directory so that the oracle checks the state recovered from each journal. */
-  #watched(folder: DataDirectory, start: number): DataDirectory {
+  #watched(directory: DataDirectory, start: number): DataDirectory {
     const { world, disk } = this;
     return {
-      ...folder,
+      ...directory,
       open: async (number, mayBeNew) => {
-        const opened = await folder.open(number, mayBeNew);
-        const seat = world.chain.seat(number, { acceptor: this.id, disk: folder.disk });
+        const opened = await directory.open(number, mayBeNew);
+        const seat = world.chain.seat(number, { acceptor: this.id, disk: directory.disk });
         if (this.lives(start) && disk.damage === undefined && seat !== undefined)
           this.#judging(() => {
             world.oracle.recovered(seat, opened.machine.state.status(), disk.viewOf(number));
@@ -519,7 +519,7 @@ export class SimAcceptor extends SimNode {
       ...peer,
       introduce: async (named, introduction) => {
         const answer = await peer.introduce(named, introduction);
-        if (named.number === 1 && answer.remembered !== undefined) this.#told.push(answer.remembered);
+        if (named.number === 1 && answer.remembered !== undefined) this.#reported.push(answer.remembered);
         return answer;
       },
     };
@@ -537,9 +537,11 @@ export class SimAcceptor extends SimNode {
     this.#spokeIn = number;
     const present = this.#core?.membership.present;
     if (disk.damage === 'emptied') return world.violation(`R5: ${this.name} speaks from an empty disk`);
-    for (const told of number === 1 ? this.#told : []) {
+    for (const reported of number === 1 ? this.#reported : []) {
       const why =
-        present === undefined ? undefined : contradictionBySight({ ...present, position: this.#positionAtStart }, told);
+        present === undefined
+          ? undefined
+          : contradictionBySight({ ...present, position: this.#positionAtStart }, reported);
       if (why !== undefined) return world.violation(`R5: ${this.name} speaks, though another one ${why}`);
     }
     if (disk.damage === 'yesterday') {
@@ -720,9 +722,10 @@ function isOfLog(effect: Outgoing): boolean {
  * Returns why an acceptor's disk contradicts what another acceptor remembers of it, if it does. This reimplements the
  * production rule on purpose, so that a bug there is detected.
  */
-function contradictionBySight(own: Remembered, told: Remembered): string | undefined {
-  if (own.start === told.start && own.draw === told.draw) return undefined;
-  if (told.start >= own.start) return `remembers start ${told.start} of it, and this is ${own.start}`;
-  if (told.position > own.position) return `was sent position ${told.position}, and its disk ended at ${own.position}`;
+function contradictionBySight(own: Remembered, reported: Remembered): string | undefined {
+  if (own.start === reported.start && own.draw === reported.draw) return undefined;
+  if (reported.start >= own.start) return `remembers start ${reported.start} of it, and this is ${own.start}`;
+  if (reported.position > own.position)
+    return `was sent position ${reported.position}, and its disk ended at ${own.position}`;
   return undefined;
 }

@@ -106,7 +106,7 @@ export class DiskView {
     this.#segments.clear();
     const { isSealed } = this;
     this.isSealed = false;
-    this.onFolder(disk);
+    this.onDirectorySync(disk);
     this.isSealed = isSealed;
   }
 
@@ -119,7 +119,7 @@ export class DiskView {
   }
 
   /** Handles a directory sync, which makes the creation or removal of segments durable. */
-  onFolder(disk: MemoryDisk): void {
+  onDirectorySync(disk: MemoryDisk): void {
     const names = [...disk.durableNames()].filter((name) => this.#numberOf(name) !== undefined).sort();
     for (const name of names) {
       if (this.#segments.has(name)) continue;

@@ -57,15 +57,15 @@ export class SimDisk {
   attach(owner: DiskOwner): void {
     this.#failed = undefined;
     const { memory } = this;
-    this.#readFolder();
+    this.#readDirectory();
     for (const view of this.#views.values()) view.rebuild(memory);
     memory.gate = (op) => this.#gate(op, owner);
     memory.fault = (op) => this.#fault(op, owner);
     memory.onDurable = (op) => {
-      if (op.kind !== 'sync') this.#readFolder();
+      if (op.kind !== 'sync') this.#readDirectory();
       for (const view of this.#views.values()) {
         if (op.kind === 'sync') view.onSync(memory, op.name);
-        else view.onFolder(memory);
+        else view.onDirectorySync(memory);
         if (view.broken !== undefined) owner.violation(view.broken);
       }
       if (op.kind !== 'sync') owner.onState();
@@ -84,7 +84,7 @@ export class SimDisk {
     return [...new Set([...this.memory.durableNames()].flatMap((name) => journalOf(name) ?? []))];
   }
 
-  #readFolder(): void {
+  #readDirectory(): void {
     const bytes = this.memory.durableOf('configurations');
     this.state = bytes === undefined ? NO_CHANGE : decodeConfigurationState(Buffer.from(bytes.subarray(4)));
     for (const number of this.journals) this.viewOf(number);

@@ -209,17 +209,17 @@ function minuteLine({ seeds, seconds }: BatchResult, from: number): string {
 
 async function many(): Promise<number> {
   const { seeds, from, workers } = options;
-  let saidAt = 0;
-  let told = 0;
+  let printedAt = 0;
+  let reported = 0;
   let isWarned = false;
   const onProgress = (progress: BatchResult): void => {
     if (options.flags.json) return;
     // Report a violation at once; the details follow at the end, which may be much later.
-    if (progress.violations.length > told)
+    if (progress.violations.length > reported)
       process.stderr.write(`broken so far: ${progress.violations.map(({ seed }) => `seed ${seed}`).join(', ')}\n`);
-    told = progress.violations.length;
-    if (progress.seconds - saidAt < 5) return;
-    saidAt = progress.seconds;
+    reported = progress.violations.length;
+    if (progress.seconds - printedAt < 5) return;
+    printedAt = progress.seconds;
     process.stderr.write(`${progressLine(progress)}\n`);
     // Estimate the total time only after 15 seconds, because the first seeds run slowly while the JIT compiler warms
     // up.

@@ -35,7 +35,7 @@ export async function minimise(
 ): Promise<Short> {
   const rule = ruleOf(violation);
   let keep = plan.parts.map((_, number) => number);
-  let said = violation;
+  let latest = violation;
   let runs = 0;
   let pieces = 2;
   while (keep.length > 0 && !isOver()) {
@@ -44,15 +44,15 @@ export async function minimise(
     for (let from = 0; from < keep.length && !isOver();) {
       const rest = [...keep.slice(0, from), ...keep.slice(from + size)];
       runs++;
-      const says = await fails(rest);
-      if (says !== undefined && ruleOf(says) === rule) {
+      const found = await fails(rest);
+      if (found !== undefined && ruleOf(found) === rule) {
         keep = rest;
-        said = says;
+        latest = found;
         isShorter = true;
       } else from += size;
     }
     if (size === 1 && !isShorter) break;
     if (!isShorter) pieces = Math.min(keep.length, 2 * pieces);
   }
-  return { keep, parts: keep.map((number) => plan.parts[number] as Part), violation: said, runs };
+  return { keep, parts: keep.map((number) => plan.parts[number] as Part), violation: latest, runs };
 }

@@ -355,7 +355,7 @@ export class Oracle {
   #voted(
     acceptor: number,
     name: string,
-    { ballot, first, count, batch, identity }: SaidVote,
+    { ballot, first, count, batch, identity }: ReportedVote,
     isFresh: boolean,
     disk: DiskView,
   ): void {
@@ -683,7 +683,7 @@ function idOf(client: string, session: number, sequence: number): string {
 }
 
 /** A vote as an acceptor's message reports it. */
-interface SaidVote {
+interface ReportedVote {
   readonly ballot: Ballot;
   readonly first: number;
   readonly count: number;

@@ -54,13 +54,13 @@ export class Planter {
 
   /** Runs at most `seedsMax` seeds with the bug injected. Throws if the bug's edit does not match the source. */
   async plant(fault: PlantedFault, seedsMax: number, firstSeed = 1): Promise<Found> {
-    const folder = this.#copyWith(fault);
+    const directory = this.#copyWith(fault);
     try {
       const flags = ['--from', String(firstSeed), ...(fault.only === undefined ? [] : [fault.only])];
-      const { seeds, seed, violation } = await this.run(folder, seedsMax, flags);
+      const { seeds, seed, violation } = await this.run(directory, seedsMax, flags);
       return { name: fault.name, seeds, seed, violation };
     } finally {
-      rmSync(folder, { recursive: true, force: true });
+      rmSync(directory, { recursive: true, force: true });
     }
   }
 
@@ -71,22 +71,22 @@ export class Planter {
   }
 
   #copyWith(fault: PlantedFault): string {
-    const folder = join(this.#work, fault.name.replace(/\W+/g, '-'));
+    const directory = join(this.#work, fault.name.replace(/\W+/g, '-'));
     const changed = plant(this.#sources, fault);
-    cpSync(this.clean, folder, { recursive: true });
-    writeCopy(folder, changed);
-    return folder;
+    cpSync(this.clean, directory, { recursive: true });
+    writeCopy(directory, changed);
+    return directory;
   }
 
   /** Runs seeds with the copy of the simulator in the given directory, until one fails. */
   run(
-    folder: string,
+    directory: string,
     seeds: number,
     more: readonly string[] = [],
   ): Promise<{ seeds: number; seed: number | undefined; violation: string | undefined; chosen: number }> {
     const flags = ['--seeds', String(seeds), '--workers', '1', '--minimise', '0', '--json', ...more];
     return new Promise((resolve, reject) => {
-      const child = spawn(process.execPath, [join(folder, 'test/sim/main.ts'), ...flags], {
+      const child = spawn(process.execPath, [join(directory, 'test/sim/main.ts'), ...flags], {
         stdio: ['ignore', 'pipe', 'pipe'],
       });
       this.#running.add(child);

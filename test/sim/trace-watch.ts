@@ -15,7 +15,7 @@ interface Followed {
   readonly tracer: Tracer;
   readonly queue: TraceQueue;
   /** The node's actions since the last drain. */
-  deeds: string[];
+  actions: string[];
 }
 
 /** The observed actions and the traced events of one node, over all its starts. */
@@ -55,7 +55,7 @@ export class TraceWatch {
   begin(name: string, now: () => number): Tracer {
     const tracer = new Tracer(now);
     const filter = { log: undefined, proposal: undefined, queueEvents: this.#queueEvents, values: false, idle: true };
-    this.#followed.set(name, { tracer, queue: tracer.follow(filter), deeds: [] });
+    this.#followed.set(name, { tracer, queue: tracer.follow(filter), actions: [] });
     return tracer;
   }
 
@@ -65,12 +65,12 @@ export class TraceWatch {
     if (followed === undefined) return;
     const account = this.#account(name);
     const { queue, tracer } = followed;
-    for (const deed of followed.deeds) account.done.set(deed, (account.done.get(deed) ?? 0) + 1);
-    followed.deeds = [];
+    for (const action of followed.actions) account.done.set(action, (account.done.get(action) ?? 0) + 1);
+    followed.actions = [];
     account.events.push(...this.#tamper(name, queue.take(Infinity)));
     account.dropped += queue.dropped;
     tracer.unfollow(queue);
-    this.#followed.set(name, { tracer, queue: tracer.follow(queue.filter), deeds: [] });
+    this.#followed.set(name, { tracer, queue: tracer.follow(queue.filter), actions: [] });
   }
 
   crash(name: string): void {
@@ -117,11 +117,11 @@ export class TraceWatch {
     for (const [name, { done, events, dropped }] of this.#accounts) {
       const left = new Map(done);
       for (const event of events) {
-        const deed = deedOf(event);
-        if (deed === undefined) continue;
-        const times = left.get(deed) ?? 0;
-        if (times === 0) wrong.push(`${name} traced what it did not do: ${deed}`);
-        else left.set(deed, times - 1);
+        const action = describeAction(event);
+        if (action === undefined) continue;
+        const times = left.get(action) ?? 0;
+        if (times === 0) wrong.push(`${name} traced what it did not do: ${action}`);
+        else left.set(action, times - 1);
         const against = contradiction(name, event, oracle);
         if (against !== undefined) wrong.push(against);
       }
@@ -135,8 +135,8 @@ export class TraceWatch {
     return wrong;
   }
 
-  #did(name: string, deed: string): void {
-    this.#followed.get(name)?.deeds.push(deed);
+  #did(name: string, action: string): void {
+    this.#followed.get(name)?.actions.push(action);
   }
 
   #account(name: string): Account {
@@ -154,7 +154,7 @@ function at({ log, ballot }: { readonly log: string; readonly ballot: Ballot }):
  * Describes a trace event in the format that `#did` gets for actions. Returns undefined for events that have no
  * observed counterpart.
  */
-function deedOf(event: AnyTraceEvent): string | undefined {
+function describeAction(event: AnyTraceEvent): string | undefined {
   const { kind, message, log, ballot, first, count, word, peer } = event;
   if (ballot === undefined) return undefined;
   const where = `${log} ${formatBallot(ballot)}`;

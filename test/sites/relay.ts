@@ -1,7 +1,7 @@
 /** Lets the test process call a store from inside a namespace. relay-main.ts runs there, and makes the calls. */
 import { join } from 'node:path';
 import type { TlsFiles } from '../../shared/client/tls.ts';
-import type { StoreRequest, Told } from '../linear/store/history.ts';
+import type { StoreRequest, CallResult } from '../linear/store/history.ts';
 import type { StoreLink } from '../support/store-clients.ts';
 import type { Namespace } from './namespace.ts';
 
@@ -13,13 +13,13 @@ export interface RelayedCall {
 
 export interface RelayedAnswer {
   readonly id: number;
-  readonly told: Told;
+  readonly told: CallResult;
 }
 
 export function relayToStore(namespace: Namespace, address: string, tls: TlsFiles): StoreLink {
   const command = [process.execPath, join(import.meta.dirname, 'relay-main.ts'), address, JSON.stringify(tls)];
   const child = namespace.spawn(command, { stdio: ['ignore', 'inherit', 'inherit', 'ipc'], serialization: 'advanced' });
-  const waiting = new Map<number, (told: Told) => void>();
+  const waiting = new Map<number, (told: CallResult) => void>();
   const ended = new Promise<never>((_, reject) => {
     child.once('exit', () => reject(new Error(`the relay to ${address} has ended`)));
   });
@@ -34,7 +34,7 @@ export function relayToStore(namespace: Namespace, address: string, tls: TlsFile
     call(request, timeoutMs) {
       const call: RelayedCall = { id: ++count, request, timeoutMs };
       child.send(call);
-      return Promise.race([new Promise<Told>((resolve) => waiting.set(call.id, resolve)), ended]);
+      return Promise.race([new Promise<CallResult>((resolve) => waiting.set(call.id, resolve)), ended]);
     },
     close: () => child.kill('SIGKILL'),
   };

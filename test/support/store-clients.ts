@@ -9,12 +9,12 @@ import { PutRequest, RangeRequest } from '../../shared/wire/gen-store/etcd/rpc.t
 import { ask } from '../chaos/store/calls.ts';
 import { check } from '../linear/check.ts';
 import type { Model, Recorded } from '../linear/check.ts';
-import type { StoreRequest, Told } from '../linear/store/history.ts';
+import type { StoreRequest, CallResult } from '../linear/store/history.ts';
 import { eventually, HANGS_MS } from './until.ts';
 
 /** A connection to the store at one learner. */
 export interface StoreLink {
-  call(request: StoreRequest, timeoutMs: number): Promise<Told>;
+  call(request: StoreRequest, timeoutMs: number): Promise<CallResult>;
   close(): void;
 }
 

@@ -8,7 +8,7 @@ import type { CallTuning } from '../../../shared/rpc/tuning.ts';
 import { LockService } from '../../../shared/wire/gen-store/etcd/lock.ts';
 import { KVService, LeaseService } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import type { LeaseKeepAliveResponse, ResponseHeader } from '../../../shared/wire/gen-store/etcd/rpc.ts';
-import type { StoreRequest, StoreResponse, Told } from '../../linear/store/history.ts';
+import type { StoreRequest, StoreResponse, CallResult } from '../../linear/store/history.ts';
 import type { Crew, Member } from '../crew.ts';
 
 /**
@@ -27,7 +27,7 @@ export async function ask(
   request: StoreRequest,
   tuning: CallTuning,
   odd: (text: string) => void,
-): Promise<Told> {
+): Promise<CallResult> {
   try {
     const [header, response] = await send(connection, request, tuning);
     return { kind: 'answer', revision: Number(header?.revision ?? 0n), response };

@@ -1,13 +1,13 @@
 /** Goal: what is wrong with a history of a store is found, and nothing else. Method: histories that are made up, right ones and damaged ones. */
 import { describe, expect, test } from '@jest/globals';
-import type { StoreHistory, StoreOperation, Told } from '../../linear/store/history.ts';
+import type { StoreHistory, StoreOperation, CallResult } from '../../linear/store/history.ts';
 import { judgeStore } from '../../linear/store/judge.ts';
 import { Made } from './made.ts';
 import { pairs } from '../../linear/store/pairs.ts';
 
-const UNKNOWN: Told = { kind: 'failure', outcome: 'unknown' };
-const COMPACTED: Told = { kind: 'refusal', reason: 'mvcc: required revision has been compacted' };
-const NONE: Told = { kind: 'failure', outcome: 'none' };
+const UNKNOWN: CallResult = { kind: 'failure', outcome: 'unknown' };
+const COMPACTED: CallResult = { kind: 'refusal', reason: 'mvcc: required revision has been compacted' };
+const NONE: CallResult = { kind: 'failure', outcome: 'none' };
 const get = (key: string, end = '', serializable = false) => ({ do: 'get', key, end, serializable }) as const;
 const put = (key: string, lease = 0) => ({ do: 'put', key, lease }) as const;
 
@@ -63,8 +63,8 @@ function edit(
   operations[at] = { ...operation, ...change(operation) };
 }
 
-const answered = ({ told }: StoreOperation): Extract<Told, { readonly kind: 'answer' }> =>
-  told as Extract<Told, { readonly kind: 'answer' }>;
+const answered = ({ told }: StoreOperation): Extract<CallResult, { readonly kind: 'answer' }> =>
+  told as Extract<CallResult, { readonly kind: 'answer' }>;
 
 describe('the history of a store', () => {
   test('is right if the store did everything right, whatever became of calls without an answer', () => {
@@ -248,7 +248,7 @@ describe('the history of a store', () => {
 
 test('who has a lock came before all others in the line, and a place in line is an effect', () => {
   const { history } = new Made();
-  const lock = (lease: bigint, revision: number, failed?: Told): void => {
+  const lock = (lease: bigint, revision: number, failed?: CallResult): void => {
     const key = Buffer.from(`l/${lease}`);
     const made = { createRevision: lease + 1n, modRevision: lease + 1n, version: 1n };
     const kv = { key, value: new Uint8Array(0), lease, ...made };

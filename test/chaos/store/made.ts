@@ -5,7 +5,13 @@
 import { requestOf, rangeOf } from '../../linear/store/requests.ts';
 import type { StoreCall } from '../../linear/store/calls.ts';
 import { newStoreHistory } from '../../linear/store/history.ts';
-import type { HeardAt, StoreHistory, StoreOperation, StoreRequest, Told } from '../../linear/store/history.ts';
+import type {
+  TimedWatchReply,
+  StoreHistory,
+  StoreOperation,
+  StoreRequest,
+  CallResult,
+} from '../../linear/store/history.ts';
 import { isWithin, StoreModel } from '../../linear/store/model.ts';
 import { eventOf } from '../../linear/store/watched.ts';
 
@@ -18,7 +24,7 @@ export class Made {
   #nowMs = 0;
 
   /** Performs and records one call. The optional second argument replaces the response that its client receives. */
-  call(call: StoreCall, told?: Told): StoreOperation {
+  call(call: StoreCall, told?: CallResult): StoreOperation {
     const { operations } = this.history;
     const { revision } = this.#model;
     const request: StoreRequest =
@@ -45,7 +51,7 @@ export class Made {
 
   /** Adds a watch that has received all events in its key range so far. */
   watch(key: string, end: string, learner = 1): void {
-    const heard: HeardAt[] = [];
+    const heard: TimedWatchReply[] = [];
     for (let revision = 2; revision <= this.#model.revision; revision++) {
       const events = this.#model.changes(revision, revision).filter((change) => isWithin(change.key, key, end));
       const each = { kind: 'events', events: events.map(eventOf), revision } as const;
@@ -55,7 +61,7 @@ export class Made {
     this.history.watches.push({ name: `watch ${this.history.watches.length}`, key, end, heard: [created, ...heard] });
   }
 
-  #answer(request: StoreRequest): Told {
+  #answer(request: StoreRequest): CallResult {
     if (request.$case === 'lock' || request.$case === 'unlock') throw new Error('there are no locks here');
     const model = this.#model;
     if (request.$case === 'range') {

@@ -10,7 +10,7 @@ import type { StoreHistory, WatchHistory } from '../../linear/store/history.ts';
 import { text } from '../../linear/store/model.ts';
 import type { Change } from '../../linear/store/model.ts';
 import { eventOf, nextOf } from '../../linear/store/watched.ts';
-import type { Heard } from '../../linear/store/watched.ts';
+import type { WatchReply } from '../../linear/store/watched.ts';
 import type { Crew, Member } from '../crew.ts';
 import { pause } from '../crew.ts';
 import { connectTo } from './calls.ts';
@@ -118,7 +118,7 @@ export class Watching {
       return { revision, key: text(kv.key), kv: type === Event_EventType.PUT ? kv : undefined };
     });
     const revision = Number(canceled ? compactRevision : response.header?.revision);
-    const heard: Heard =
+    const heard: WatchReply =
       changes.length > 0
         ? { kind: 'events', events: changes.map(eventOf), revision }
         : { kind: created ? 'created' : canceled ? 'compacted' : 'progress', revision };

@@ -9,7 +9,7 @@ import { LeaseService, MaintenanceService } from '../../../shared/wire/gen-store
 import { drawCall, KEYS } from '../../linear/store/calls.ts';
 import type { StoreCall } from '../../linear/store/calls.ts';
 import { newStoreHistory } from '../../linear/store/history.ts';
-import type { StoreRequest, StoreResponse, Told } from '../../linear/store/history.ts';
+import type { StoreRequest, StoreResponse, CallResult } from '../../linear/store/history.ts';
 import { rangeOf, requestOf } from '../../linear/store/requests.ts';
 import { Prng } from '../../support/prng.ts';
 import type { Crew, Member } from '../crew.ts';
@@ -292,7 +292,7 @@ export class StoreWorkload {
 
   // ── calls ──────────────────────────────────────────────────────────────────────────────────────────────────────────────
 
-  #ask(client: Client, call: StoreCall, learner?: Member): Promise<Told> {
+  #ask(client: Client, call: StoreCall, learner?: Member): Promise<CallResult> {
     const isLease = call.do === 'grant' || call.do === 'renew' || call.do === 'revoke';
     const request =
       call.do === 'get'
@@ -302,7 +302,7 @@ export class StoreWorkload {
   }
 
   /** Sends a request to the given learner, or to a random one, and records the outcome. */
-  async #send(client: Client, kind: OperationKind, request: StoreRequest, learner?: Member): Promise<Told> {
+  async #send(client: Client, kind: OperationKind, request: StoreRequest, learner?: Member): Promise<CallResult> {
     const { now, timeline } = this.#options;
     const found = this.#learners.find(({ member }) => member === learner) ?? client.random.pick(this.#learners);
     const calledMs = now();
@@ -358,6 +358,6 @@ function ignoreUnavailable(error: unknown): undefined {
   return undefined;
 }
 
-function rangeIn(told: Told): Extract<StoreResponse, { readonly $case: 'range' }>['value']['kvs'] | undefined {
+function rangeIn(told: CallResult): Extract<StoreResponse, { readonly $case: 'range' }>['value']['kvs'] | undefined {
   return told.kind === 'answer' && told.response?.$case === 'range' ? told.response.value.kvs : undefined;
 }

@@ -4,7 +4,7 @@ import type { LockRequest, LockResponse, UnlockRequest } from '../../../shared/w
 import type { RangeRequest, RangeResponse } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import type { Request, Response } from './messages.ts';
 import type { Change } from './model.ts';
-import type { Heard } from './watched.ts';
+import type { WatchReply } from './watched.ts';
 
 export type StoreRequest =
   | Request
@@ -18,7 +18,7 @@ export type StoreResponse =
   | { readonly $case: 'lock'; readonly value: LockResponse };
 
 /** The outcome of a call: a response with its revision, a refusal by the store, or a failure such as a timeout. */
-export type Told =
+export type CallResult =
   | { readonly kind: 'answer'; readonly revision: number; readonly response: StoreResponse }
   | { readonly kind: 'refusal'; readonly reason: string }
   | { readonly kind: 'failure'; readonly outcome: Outcome };
@@ -29,16 +29,16 @@ export interface StoreOperation {
   readonly request: StoreRequest;
   readonly calledMs: number;
   readonly returnedMs: number;
-  readonly told: Told;
+  readonly told: CallResult;
 }
 
 /** One response to a watch, with the learner that sent it and its arrival time. */
-export interface HeardAt {
+export interface TimedWatchReply {
   readonly learner: number;
   readonly atMs: number;
   /** The start revision of the stream that delivered the response; 0 means the next change. */
   readonly from: number;
-  readonly heard: Heard;
+  readonly heard: WatchReply;
 }
 
 /** The responses of one watch, across all its reconnects. */
@@ -46,7 +46,7 @@ export interface WatchHistory {
   readonly name: string;
   readonly key: string;
   readonly end: string;
-  readonly heard: HeardAt[];
+  readonly heard: TimedWatchReply[];
 }
 
 /**

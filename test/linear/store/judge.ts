@@ -5,7 +5,7 @@
  */
 import type { KeyValue } from '../../../shared/wire/gen-store/etcd/kv.ts';
 import type { PutRequest, RangeRequest, TxnRequest } from '../../../shared/wire/gen-store/etcd/rpc.ts';
-import type { StoreHistory, StoreOperation, StoreRequest, StoreResponse, Told } from './history.ts';
+import type { StoreHistory, StoreOperation, StoreRequest, StoreResponse, CallResult } from './history.ts';
 import { LEASE_OVER, LeaseJudge } from './leases.ts';
 import { StoreModel, text } from './model.ts';
 import type { Change } from './model.ts';
@@ -23,7 +23,7 @@ export function judgeStore(history: StoreHistory): string[] {
 const COMPACTED = 'mvcc: required revision has been compacted';
 const FUTURE = 'mvcc: required revision is a future revision';
 
-type Answer = Extract<Told, { readonly kind: 'answer' }>;
+type Answer = Extract<CallResult, { readonly kind: 'answer' }>;
 
 class StoreJudge {
   readonly faults: string[] = [];

@@ -3,7 +3,7 @@ import { isWithin, text } from './model.ts';
 import type { Change, StoreModel } from './model.ts';
 
 /** One answer to a watch, with the revision that it names. */
-export type Heard =
+export type WatchReply =
   | { readonly kind: 'created' | 'progress' | 'compacted'; readonly revision: number }
   | { readonly kind: 'events'; readonly events: readonly string[]; readonly revision: number };
 
@@ -24,13 +24,13 @@ export function eventOf({ revision, key, kv }: Change): string {
 }
 
 /** Returns the revision at which a watch continues after this response. */
-export function nextOf({ from, next }: Watch, { kind, revision }: Heard): number {
+export function nextOf({ from, next }: Watch, { kind, revision }: WatchReply): number {
   if (kind === 'created') return from === 0 ? revision + 1 : next;
   return kind === 'compacted' ? revision : Math.max(next, revision + 1);
 }
 
 /** Returns why this response is wrong for the watch, or undefined if it is correct. */
-export function whyNot(model: StoreModel, { key, end, from, next }: Watch, heard: Heard): string | undefined {
+export function whyNot(model: StoreModel, { key, end, from, next }: Watch, heard: WatchReply): string | undefined {
   const { kind, revision } = heard;
   if (kind === 'created') return undefined;
   if (kind === 'compacted')

@@ -10,8 +10,8 @@ import type { Comparison } from '../known.ts';
 import type { Report } from '../run.ts';
 
 /** Runs a line of code in the copy; what it gives is the answer, as JSON. */
-function inCopy(folder: string, code: string): Promise<unknown> {
-  const program = `import * as run from ${JSON.stringify(pathToFileURL(join(folder, 'test/model/run.ts')))};
+function inCopy(directory: string, code: string): Promise<unknown> {
+  const program = `import * as run from ${JSON.stringify(pathToFileURL(join(directory, 'test/model/run.ts')))};
     const options = { statesMax: 300_000, symmetry: true, onProgress: () => undefined };
     const elapsed = () => performance.now() / 1_000;
     process.stdout.write(JSON.stringify(await (${code})));`;
@@ -31,8 +31,8 @@ function inCopy(folder: string, code: string): Promise<unknown> {
   });
 }
 
-async function search(folder: string, world: string): Promise<Report> {
-  return (await inCopy(folder, `run.run(${JSON.stringify(world)}, options, elapsed)`)) as Report;
+async function search(directory: string, world: string): Promise<Report> {
+  return (await inCopy(directory, `run.run(${JSON.stringify(world)}, options, elapsed)`)) as Report;
 }
 
 /** Only ends a search that hangs. Milliseconds. */
@@ -40,7 +40,7 @@ const LONG_MS = 600_000;
 
 jest.setTimeout(LONG_MS);
 
-let clean = { folder: '', remove: (): void => undefined };
+let clean = { directory: '', remove: (): void => undefined };
 
 beforeAll(() => {
   clean = makeCopy();
@@ -52,7 +52,7 @@ afterAll(() => {
 
 describe('every state of a small world', () => {
   test('keeps the rules, and everything that should happen sometimes does', async () => {
-    const report = await search(clean.folder, 'basic');
+    const report = await search(clean.directory, 'basic');
     expect(report.violation).toBeUndefined();
     expect(report.never).toEqual([]);
     expect(report.isExhausted).toBe(true);
@@ -60,29 +60,32 @@ describe('every state of a small world', () => {
   });
 
   test('of a learner with counters, in short histories, keeps its values and its results', async () => {
-    const report = await search(clean.folder, 'counters');
+    const report = await search(clean.directory, 'counters');
     expect([report.violation, report.never]).toEqual([undefined, []]);
   });
 
   test('keeps the rules where any three of four acceptors promise and any two choose', async () => {
-    const report = await search(clean.folder, 'flexible');
+    const report = await search(clean.directory, 'flexible');
     expect(report.violation).toBeUndefined();
     expect([report.never, report.isExhausted]).toEqual([[], true]);
   });
 
   test('keeps what is chosen through a change of the acceptors', async () => {
-    const report = await search(clean.folder, 'change-log');
+    const report = await search(clean.directory, 'change-log');
     expect([report.violation, report.never, report.isExhausted]).toEqual([undefined, [], true]);
   });
 
   test('has the states that the public model of the same world has: 3,921', async () => {
-    const { common, known } = (await inCopy(clean.folder, 'run.compare()')) as Comparison & { known: number };
+    const { common, known } = (await inCopy(clean.directory, 'run.compare()')) as Comparison & { known: number };
     expect(common).toBe(known);
   });
 
   test('is found by symmetry where it is found without: six orders of three acceptors, fewer where two are alike', async () => {
-    const whole = (await inCopy(clean.folder, "run.run('basic', { ...options, symmetry: false }, elapsed)")) as Report;
-    const reduced = await search(clean.folder, 'basic');
+    const whole = (await inCopy(
+      clean.directory,
+      "run.run('basic', { ...options, symmetry: false }, elapsed)",
+    )) as Report;
+    const reduced = await search(clean.directory, 'basic');
     expect(whole.isExhausted).toBe(true);
     expect(whole.depth).toBe(reduced.depth);
     expect(Object.keys(whole.met).sort()).toEqual(Object.keys(reduced.met).sort());
@@ -107,7 +110,7 @@ describe('a planted fault is found (negative control)', () => {
     const fault = PLANTED_IN_MODEL.find((f) => f.name.startsWith(name))!;
     const copy = makeCopy(fault);
     try {
-      const { violation } = await search(copy.folder, fault.world);
+      const { violation } = await search(copy.directory, fault.world);
       expect(violation?.complaint).toMatch(fault.world === 'counters' ? /slot/ : /^(R\d|agreement|validity)/);
       // One copy from a learner that made the mistake is history enough.
       expect(violation?.trace.length).toBeGreaterThan(fault.world === 'counters' ? 0 : 1);

@@ -158,7 +158,7 @@ export class Operator {
 
   async #ask(own: Configurations, change: Change): Promise<void> {
     const world = this.#world;
-    const { successor } = await own.changes.plan(this.#wish(own.history.at(-1)?.members ?? [], change));
+    const { successor } = await own.changes.plan(this.#buildRequest(own.history.at(-1)?.members ?? [], change));
     await new Promise<void>((done) => {
       world.schedule.after(change.waitMs, () => {
         world.stir();
@@ -173,7 +173,7 @@ export class Operator {
       );
   }
 
-  #wish(present: readonly Holder[], { members, quorums }: Change): RequestedChange {
+  #buildRequest(present: readonly Holder[], { members, quorums }: Change): RequestedChange {
     const isMember = (id: number): boolean => present.some(({ acceptor }) => acceptor === id);
     return {
       replace: present.flatMap(({ acceptor, disk }) =>

@@ -9,7 +9,7 @@ import type { RangeRequest, RangeResponse } from '../../../shared/wire/gen-store
 import type { StoreCall } from '../../linear/store/calls.ts';
 import { rangeOf, requestOf, revisionOf } from '../../linear/store/requests.ts';
 import { nextOf } from '../../linear/store/watched.ts';
-import type { Heard } from '../../linear/store/watched.ts';
+import type { WatchReply } from '../../linear/store/watched.ts';
 import type { Prng } from '../../support/prng.ts';
 import type { SimLearner } from '../learner.ts';
 import type { World } from '../node.ts';
@@ -179,11 +179,11 @@ class StoreWatch {
     this.#heardAt = schedule.now;
     const stream = ++this.#stream;
     const { next: from } = this;
-    const hear = inOrder((heard: Heard) => {
+    const hear = inOrder((heard: WatchReply) => {
       if (stream === this.#stream) this.#hear(learner.name, heard, from);
     });
     let told = 0;
-    const tell = (heard: Heard): void => {
+    const tell = (heard: WatchReply): void => {
       const number = told++;
       network.send(learner.name, 'client', () => hear(number, heard), true);
     };
@@ -218,7 +218,7 @@ class StoreWatch {
     });
   }
 
-  #hear(learner: string, heard: Heard, from: number): void {
+  #hear(learner: string, heard: WatchReply, from: number): void {
     this.#heardAt = this.#world.schedule.now;
     const watch = { ...this.#part, from, next: this.next };
     this.#oracle.watched(learner, watch, heard);

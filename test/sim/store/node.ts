@@ -32,11 +32,11 @@ import type {
 } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import type { Request, Response } from '../../linear/store/messages.ts';
 import { eventOf } from '../../linear/store/watched.ts';
-import type { Heard } from '../../linear/store/watched.ts';
+import type { WatchReply } from '../../linear/store/watched.ts';
 import { text } from '../../linear/store/model.ts';
 import { MemoryCall, MemoryStream } from '../../support/calls.ts';
 import { silentLog } from '../../support/silent-log.ts';
-import type { Read, Told } from './oracle.ts';
+import type { Read, WriteResponse } from './oracle.ts';
 import type { StoreSetup } from './plan.ts';
 import { onEvent } from '../../support/replica.ts';
 
@@ -140,7 +140,7 @@ export class SimStore {
    * Sends a write request to its handler, and rejects with the handler's error. `number` identifies the call to the
    * oracle.
    */
-  async change(number: number, { $case, value }: Request): Promise<Told> {
+  async change(number: number, { $case, value }: Request): Promise<WriteResponse> {
     if ($case === 'leaseKeepAlive') return { response: { $case, value: await this.#renew(number, value) } };
     const call = new MemoryCall();
     this.#numbers.set(call, number);
@@ -168,11 +168,11 @@ export class SimStore {
   }
 
   /** Opens a watch and passes each response to the callback. Returns a function that closes the watch. */
-  watch({ key, end, from, slowMs }: Watching, tell: (heard: Heard) => void): () => void {
+  watch({ key, end, from, slowMs }: Watching, tell: (heard: WatchReply) => void): () => void {
     const { clock, fail } = this.#ports;
     const stream = new MemoryStream<WatchResponse | Buffer, WatchRequest>({
       isReading: slowMs === 0,
-      onReceived: (answer) => tell(heardIn(Buffer.isBuffer(answer) ? WatchResponse.decode(answer) : answer)),
+      onReceived: (answer) => tell(parseWatchReply(Buffer.isBuffer(answer) ? WatchResponse.decode(answer) : answer)),
     });
     const create = { key: Buffer.from(key), rangeEnd: Buffer.from(end), startRevision: BigInt(from) };
     const value = WatchCreateRequest.fromPartial({ ...create, progressNotify: true });
@@ -224,7 +224,7 @@ export class SimStore {
   }
 }
 
-function heardIn({ header, created, compactRevision, events }: WatchResponse): Heard {
+function parseWatchReply({ header, created, compactRevision, events }: WatchResponse): WatchReply {
   const revision = Number(header?.revision);
   if (created) return { kind: 'created', revision };
   if (compactRevision > 0n) return { kind: 'compacted', revision: Number(compactRevision) };

@@ -10,7 +10,7 @@ import type { Request, Result } from '../../linear/store/messages.ts';
 import { StoreModel } from '../../linear/store/model.ts';
 import type { Readable } from '../../linear/store/model.ts';
 import { eventOf, whyNot } from '../../linear/store/watched.ts';
-import type { Heard, Watch } from '../../linear/store/watched.ts';
+import type { WatchReply, Watch } from '../../linear/store/watched.ts';
 import type { Applied, Effect, InspectedStore } from './inspect.ts';
 import type { OldCommands } from './old-commands.ts';
 
@@ -39,7 +39,7 @@ export interface Read<Response = RangeResponse> {
  * The response to a write request. `revision` is left out for a lease renewal, whose response carries an earlier
  * revision.
  */
-export type Told = Pick<Result, 'response'> & Partial<Pick<Result, 'revision'>>;
+export type WriteResponse = Pick<Result, 'response'> & Partial<Pick<Result, 'revision'>>;
 
 interface Logged {
   readonly slot: number;
@@ -280,7 +280,7 @@ export class StoreOracle {
   }
 
   /** Checks the response that a client received to a write request. */
-  changed(learner: string, { number, known }: Call, result: Told | Refusal): void {
+  changed(learner: string, { number, known }: Call, result: WriteResponse | Refusal): void {
     const logged = this.#logged.get(number);
     // A malformed request is refused before it reaches the log.
     if (logged === undefined && result instanceof Refusal && result.code === 'INVALID_ARGUMENT')
@@ -349,7 +349,7 @@ export class StoreOracle {
   // ── watches ────────────────────────────────────────────────────────────────────────────────────────────────────────────
 
   /** Checks a response that a watch received. */
-  watched(learner: string, watch: Watch, heard: Heard): void {
+  watched(learner: string, watch: Watch, heard: WatchReply): void {
     const { model } = this;
     const judge = (): void => {
       const fault = whyNot(model, watch, heard);

@@ -1,5 +1,5 @@
 /**
- * The types shared by the nodes and the search: the actions ("deeds") that can happen to a node, and their outcomes.
+ * The types shared by the nodes and the search: the actions that can happen to a node, and their outcomes.
  */
 import type { FromAcceptor, ToAcceptor, ToLearner } from '../../shared/paxos/messages.ts';
 
@@ -15,7 +15,7 @@ export type Body =
 export type Place = number | 'all' | 'record';
 
 /** An action that happens to one node. `from` is the sender's position among the nodes of its role. */
-export type Deed =
+export type Action =
   | { readonly kind: 'hear'; readonly from: number; readonly body: Body }
   /** A client asks for the value, as a decree or in the log. */
   | { readonly kind: 'ask'; readonly value: string; readonly protocol: 'basic' | 'multi' | 'fast' }
