@@ -4,7 +4,7 @@ import { messageOf } from '../../../shared/base/errors.ts';
 import { faults } from '../../../shared/client/faults.ts';
 import { ClientError } from '../../../shared/client/index.ts';
 import type { FaultAction, FaultDirection, FaultPeer, FaultsInForce, NewFault } from '../../../shared/client/faults.ts';
-import { actionText, FAULT_LIMITS, peersText } from '../../../shared/wire/codec/fault.ts';
+import { effectText, actionText, FAULT_LIMITS } from '../../../shared/wire/codec/fault.ts';
 import { OK } from '../context.ts';
 import type { Context } from '../context.ts';
 import { Endpoints } from '../../../shared/ops/endpoints.ts';
@@ -262,7 +262,7 @@ const list = clusterCommand({
           row.forMs === 0 ? 'no end' : ageText(row.forMs),
           String(row.messagesDropped),
           String(row.messagesDelayed),
-          `${actionText(row.action)} ${{ in: 'from', out: 'to', both: 'from and to' }[row.direction]} ${peersText(row.peers)}`,
+          effectText(row),
         ],
       }));
       sheet.table(['member', 'id', 'left', 'lost', 'held', 'what'], shown, { long: 'what' });

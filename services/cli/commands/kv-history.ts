@@ -2,15 +2,12 @@
 import { diffArrays } from 'diff';
 import { ClientError } from '../../../shared/client/index.ts';
 import type { KeyValue } from '../../../shared/wire/gen-store/etcd/kv.ts';
-import { Event_EventType as Type } from '../../../shared/wire/gen-store/etcd/kv.ts';
-import { KVService, RangeRequest } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import { OK } from '../context.ts';
 import { EXIT } from '../exit.ts';
 import { UsageError } from '../../../shared/ops/usage.ts';
 import type { Io } from '../io.ts';
 import { withStore } from '../../../shared/client/store/client.ts';
 import type { StoreClient } from '../../../shared/client/store/client.ts';
-import { spanOf } from '../../../shared/client/store/keys.ts';
 import {
   formOf,
   jsonAuthor,
@@ -23,22 +20,15 @@ import {
   FORM_FLAGS,
 } from '../store/shown.ts';
 import type { Form } from '../store/shown.ts';
-import { CompactedError } from '../../../shared/client/errors.ts';
-import { watch } from '../../../shared/client/store/watching.ts';
 import { findAuthor } from '../../../shared/ops/store/changes.ts';
 import type { Author } from '../../../shared/ops/store/changes.ts';
 import { showLine, showName, timeText } from '../../../shared/ops/text.ts';
 import { leaseText, textOf } from '../../../shared/ops/values.ts';
+import { listKeyChanges, readKey } from '../../../shared/ops/store/history.ts';
+import type { KeyChange } from '../../../shared/ops/store/history.ts';
 import { storeCommand } from '../declare.ts';
 import { syntax } from '../flags.ts';
 import { wholeNumber, repeated } from '../parse.ts';
-
-/** A key after one change. */
-interface Change {
-  readonly revision: bigint;
-  /** Undefined: it was deleted. */
-  readonly kv: KeyValue | undefined;
-}
 
 export const keyHistoryCommand = storeCommand({
   name: 'history',
@@ -51,7 +41,7 @@ export const keyHistoryCommand = storeCommand({
     const form = formOf(options);
     let count = 0;
     await withStore(place, async (client) => {
-      for await (const { revision, kv } of changesOf(client, key, io)) {
+      for await (const { revision, kv } of listKeyChanges(client, key, io.signal)) {
         count++;
         const rev = Number(revision);
         const author = await findAuthor(client, revision);
@@ -76,59 +66,15 @@ function showAuthor(author: Author | undefined): string {
   return `\t(${timeText(author.unixMs)}${author.user === '' ? '' : ` by ${showName(author.user)}`})`;
 }
 
-/** From the oldest on. What was compacted is missing. */
-async function* changesOf(
-  client: StoreClient,
-  key: Uint8Array,
-  { signal }: Io,
-): AsyncGenerator<Change, void, undefined> {
-  const { revision: until } = await at(client, key, 0n);
-  const span = spanOf(key, false);
-  let from = 1n;
-  // A watch from a future revision would hear nothing until the next write.
-  while (from <= until) {
-    try {
-      for await (const { events } of watch(client, span, { from, until, signal }))
-        for (const { type, kv } of events) {
-          if (kv === undefined) continue;
-          if (kv.modRevision > until) return;
-          yield { revision: kv.modRevision, kv: type === Type.DELETE ? undefined : kv };
-          from = kv.modRevision + 1n;
-        }
-      // The watch also ends at Ctrl-C, and then changes are missing.
-      signal.throwIfAborted();
-      return;
-    } catch (error) {
-      if (!(error instanceof CompactedError)) throw error;
-      // What the key was then is kept, whenever it was written.
-      const first = BigInt(error.revision);
-      const { kv } = await at(client, key, first);
-      if (kv !== undefined) yield { revision: kv.modRevision, kv };
-      // Only a watch tells of a deletion at that very revision.
-      from = kv === undefined && from < first ? first : first + 1n;
-    }
-  }
-}
-
-async function at(
-  client: StoreClient,
-  key: Uint8Array,
-  revision: bigint,
-): Promise<{ readonly kv: KeyValue | undefined; readonly revision: bigint }> {
-  const request = RangeRequest.fromPartial({ key, revision });
-  const { kvs, header } = await client.call(KVService.range, request, { repeatable: true });
-  return { kv: kvs[0], revision: header?.revision ?? 0n };
-}
-
 /** The key before and after its last change. */
 async function lastChange(
   client: StoreClient,
   key: Uint8Array,
   io: Io,
 ): Promise<[before: KeyValue | undefined, after: KeyValue | undefined]> {
-  let before: Change | undefined;
-  let last: Change | undefined;
-  for await (const change of changesOf(client, key, io)) [before, last] = [last, change];
+  let before: KeyChange | undefined;
+  let last: KeyChange | undefined;
+  for await (const change of listKeyChanges(client, key, io.signal)) [before, last] = [last, change];
   const isFirst = last?.kv?.version === 1n || last === undefined;
   if (before === undefined && !isFirst)
     throw new ClientError('OUT_OF_RANGE', `what ${showKey(key)} was before its last change is compacted`, 'none');
@@ -151,7 +97,7 @@ export const diffCommand = storeCommand({
     const [before, after] = await withStore(place, async (client) =>
       first === undefined
         ? lastChange(client, key, io)
-        : [(await at(client, key, first)).kv, (await at(client, key, second ?? 0n)).kv],
+        : [(await readKey(client, key, first)).kv, (await readKey(client, key, second ?? 0n)).kv],
     );
     if (!json && before === undefined && after === undefined) {
       io.err(`there is no key ${showKey(key)} at either revision`);

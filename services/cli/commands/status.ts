@@ -1,11 +1,9 @@
 /** `synodctl status` and `synodctl logs`: the whole cluster on one screen, with what is down. */
 import { RESERVED_LOG_PREFIX } from '../../../shared/base/limits.ts';
-import { SynodError } from '../../../shared/base/errors.ts';
 import { idsOf } from '../../../shared/membership/configuration.ts';
 import type { Configuration } from '../../../shared/membership/configuration.ts';
 import type { Process, Queue } from '../../../shared/wire/gen/synod/v1/common.ts';
 import { changeText } from '../../../shared/membership/differences.ts';
-import { Acceptors } from '../../../shared/ops/configuration/acceptors.ts';
 import { isUnderWay, progressOf } from '../../../shared/ops/configuration/progress.ts';
 import type { MemberProgress } from '../../../shared/ops/configuration/progress.ts';
 import { membersText } from '../../../shared/ops/configuration/words.ts';
@@ -15,7 +13,6 @@ import { EXIT } from '../exit.ts';
 import { Sheet, MEMBER_TONES } from '../sheet.ts';
 import type { Row, State } from '../sheet.ts';
 import { ageText, bytesText, countText, showLine, readName } from '../../../shared/ops/text.ts';
-import { guessedAmong } from '../../../shared/ops/endpoints.ts';
 import { gather } from '../../../shared/ops/gather.ts';
 import type { Member, MemberResponse } from '../../../shared/ops/gather.ts';
 import {
@@ -34,10 +31,13 @@ import { describeDownZone, describeZones } from '../../../shared/ops/diagnosis/z
 import { DEFAULT_GROUP, groupOf } from '../../../shared/membership/groups.ts';
 import { findMember } from '../../../shared/membership/member-list.ts';
 import { whyNotReady } from '../../../shared/ops/diagnosis/members.ts';
-import { answering, isReady, isSame, statedProtocol, whoOf } from '../../../shared/ops/member.ts';
+import { answering, isSame, whoOf } from '../../../shared/ops/member.ts';
 import { logsSummary, noLogsText, printLogs, stoppedUnseen } from './log-rows.ts';
 import { prospectOfStandbys, STANDBY_WITHOUT_QUORUM, standbyAdvice, standbyNote } from './standbys.ts';
 import { POLICIES } from '../../../shared/ops/diagnosis/findings.ts';
+import { summarizeMember } from '../../../shared/ops/member-rows.ts';
+import type { MemberState, MemberSummary } from '../../../shared/ops/member-rows.ts';
+import { readConfigurations } from '../../../shared/ops/configuration/read.ts';
 import { clusterCommand } from '../declare.ts';
 import { syntax } from '../flags.ts';
 import { wholeNumber } from '../parse.ts';
@@ -45,25 +45,14 @@ import { wholeNumber } from '../parse.ts';
 const FAULTS_ON = 'faults on';
 const STOPPED: State = { text: 'STOPPED', tone: 'bad' };
 
-interface MemberRow {
+/** `quorum` is also null for a standby, and for a member that has not moved to the latest configuration. */
+interface MemberRow extends Omit<MemberSummary, 'state' | 'queues'> {
   readonly role: string;
   readonly id: number;
   readonly address: string;
   readonly zone: string | null;
-  readonly state: 'ready' | 'not ready' | 'down' | 'missing' | 'not asked' | 'spare' | 'no member';
-  readonly uptimeMs: number | null;
-  readonly version: string | null;
-  /** Only members with the same number work together. Releases up to 0.3.0 have 0. */
-  readonly protocol: number | null;
-  /** Its quorum system; null also for a standby, for a member of another cluster, and for a member that has not moved to the last configuration. */
-  readonly quorum: string | null;
-  readonly logs: number | null;
-  /** Logs that a proposer leads. */
-  readonly leads: number | null;
-  readonly queues: readonly { readonly name: string; readonly length: number; readonly limit: number }[];
-  /** What it keeps on disk. */
-  readonly bytes: number | null;
-  readonly bytesMax: number | null;
+  readonly state: MemberState | 'spare' | 'no member';
+  readonly queues: readonly Pick<Queue, 'name' | 'length' | 'limit'>[];
   readonly notes: readonly string[];
 }
 
@@ -243,48 +232,21 @@ function wantedOf(
 }
 
 function memberRow(member: Member, diagnosis: Diagnosis, all: boolean): MemberRow {
-  const { place, id, response, absent } = member;
+  const { place, id, response } = member;
   const { role, address } = place;
   const listed = diagnosis.list && findMember(diagnosis.list, { role, id });
   const zone = listed === undefined || listed.zone === '' ? null : listed.zone;
-  const nothing = {
-    uptimeMs: null,
-    version: null,
-    protocol: null,
-    quorum: null,
-    logs: null,
-    leads: null,
-    queues: [],
-    bytes: null,
-    bytesMax: null,
-  };
-  if (typeof response === 'string')
-    return { role, id, address, zone, state: absent ?? 'down', ...nothing, notes: [response] };
-  const process: Process | undefined = response.status.process;
-  return {
-    role,
-    id,
-    address,
-    zone,
-    state: isReady(response) ? 'ready' : 'not ready',
-    uptimeMs: process?.uptimeMs ?? null,
-    version: process?.version ?? null,
-    protocol: statedProtocol(member) ?? null,
-    quorum: process?.quorum === undefined || process.quorum === '' ? null : process.quorum,
-    logs: response.status.logs,
-    leads: response.role === 'proposer' ? response.status.led : null,
-    queues: queuesOf(response),
-    bytes:
-      response.role === 'acceptor'
-        ? (response.status.journal?.bytes ?? null)
-        : response.role === 'learner'
-          ? response.status.storeBytes
-          : null,
-    bytesMax: response.role === 'acceptor' ? (response.status.journal?.bytesMax ?? null) : null,
-    notes: [...problemNotes(member, response, diagnosis), ...faultNotes(process), factNote(response, all)].filter(
-      (note) => note !== '',
-    ),
-  };
+  const summary = summarizeMember(member);
+  const queues = summary.queues.map(({ name, length, limit }) => ({ name, length, limit }));
+  const notes =
+    typeof response === 'string'
+      ? [response]
+      : [
+          ...problemNotes(member, response, diagnosis),
+          ...faultNotes(response.status.process),
+          factNote(response, all),
+        ].filter((note) => note !== '');
+  return { role, id, address, zone, ...summary, queues, notes };
 }
 
 /** Standbys are no trouble, unless they stand in for a lost disk; what they are to do is all that they have to say. */
@@ -337,15 +299,7 @@ async function configurationRow(
   members: readonly Member[],
   context: Context,
 ): Promise<ConfigurationRow> {
-  const addresses = members.flatMap(({ place, response }) =>
-    typeof response !== 'string' && response.role === 'acceptor' ? place.address : [],
-  );
-  const guessed = guessedAmong(context.endpoints.places);
-  const view = await new Acceptors({ addresses, guessed, tls: context.tls, timeoutMs: context.timeoutMs })
-    .look()
-    .catch((error: unknown) => {
-      if (!(error instanceof SynodError)) throw error;
-    });
+  const view = await readConfigurations(members, context);
   const { number } = later;
   const change = changeText(view?.history ?? [], later);
   const progress = view?.present.number === number ? progressOf(view) : undefined;
@@ -433,10 +387,6 @@ function faultLines(rows: readonly MemberRow[]): string[] {
 function faultNotes(process: Process | undefined): string[] {
   if (process?.faultsOn !== true) return [];
   return process.faults.length === 0 ? [FAULTS_ON] : process.faults.map((fault) => `fault ${fault}`);
-}
-
-function queuesOf(response: MemberResponse): { name: string; length: number; limit: number }[] {
-  return response.status.queues.map(({ name, length, limit }: Queue) => ({ name, length, limit }));
 }
 
 /** Findings are about one process of each id. Of a second one, there is only its own word. */

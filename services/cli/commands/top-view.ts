@@ -9,7 +9,8 @@ import type { StoreRow } from '../../../shared/ops/store/rows.ts';
 import { diagnose } from '../../../shared/ops/diagnosis/diagnose.ts';
 import { whyNotReady } from '../../../shared/ops/diagnosis/members.ts';
 import { summaryOf } from '../../../shared/ops/diagnosis/render.ts';
-import { isReady } from '../../../shared/ops/member.ts';
+import { summarizeMember } from '../../../shared/ops/member-rows.ts';
+import type { MemberSummary } from '../../../shared/ops/member-rows.ts';
 
 /** What all members said at one moment. */
 export interface Sample {
@@ -91,9 +92,11 @@ export function viewOf(before: Sample | undefined, now: Sample): View {
   };
 }
 
-function rowOf({ id, response, standby, absent }: Member, before: Member | undefined): Row {
-  if (typeof response === 'string')
-    return { id, state: absent === 'not asked' ? absent : 'down', why: response, perSecond: {}, ms: {}, now: {} };
+function rowOf(member: Member, before: Member | undefined): Row {
+  const { id, response, standby } = member;
+  const summary = summarizeMember(member);
+  const state = summary.state === 'missing' ? 'down' : summary.state;
+  if (typeof response === 'string') return { id, state, why: response, perSecond: {}, ms: {}, now: {} };
   const past = before === undefined || typeof before.response === 'string' ? undefined : before.response;
   const { tallies, times } = response.status.activity ?? { tallies: [], times: [] };
   // A member that started since then counts from zero again.
@@ -109,7 +112,7 @@ function rowOf({ id, response, standby, absent }: Member, before: Member | undef
   return {
     id,
     why: whyNotReady(response),
-    state: standby !== undefined ? 'spare' : isReady(response) ? 'ready' : 'not ready',
+    state: standby !== undefined ? 'spare' : state,
     perSecond: response.role === 'proposer' ? { ...rates, ...endsOf(rates) } : rates,
     ms: Object.fromEntries(
       times.map(({ name, boundsUs, counts }) => {
@@ -118,7 +121,7 @@ function rowOf({ id, response, standby, absent }: Member, before: Member | undef
         return [name, then === undefined ? { p50: null, p99: null } : quantilesOf(boundsUs, since)];
       }),
     ),
-    now: nowOf(response),
+    now: nowOf(response, summary),
   };
 }
 
@@ -132,20 +135,19 @@ function endsOf(rates: Readonly<Record<string, number | null>>): Record<string, 
   );
 }
 
-function nowOf(response: MemberResponse): Record<string, number> {
+function nowOf(response: MemberResponse, { bytes, bytesMax, queues }: MemberSummary): Record<string, number> {
   switch (response.role) {
     case 'proposer': {
       const { led, inFlight, queued } = response.status;
       return { leads: led, inFlight, queued };
     }
     case 'acceptor': {
-      const { journal, queues } = response.status;
       const waiting = queues.find(({ name }) => name === 'journal.queue.bytes')?.length ?? 0;
-      return { bytes: journal?.bytes ?? 0, bytesMax: journal?.bytesMax ?? 0, queuedBytes: waiting };
+      return { bytes: bytes ?? 0, bytesMax: bytesMax ?? 0, queuedBytes: waiting };
     }
     case 'learner': {
       const behind = response.logs.reduce((sum, log) => sum + Math.max(0, log.seen - log.applied), 0);
-      return { behind, bytes: response.status.storeBytes, subscribers: response.status.subscribers };
+      return { behind, bytes: bytes ?? 0, subscribers: response.status.subscribers };
     }
   }
 }

@@ -4,8 +4,7 @@ import { SynodError } from '../../../shared/base/errors.ts';
 import { DEFAULT_TIMING } from '../../../shared/base/timing.ts';
 import { parseHostPort } from '../../../shared/process/config/values.ts';
 import { ACCEPTORS_MAX } from '../../../shared/paxos/quorum/quorum.ts';
-import { Acceptors } from '../../../shared/ops/configuration/acceptors.ts';
-import { guessedAmong } from '../../../shared/ops/endpoints.ts';
+import { readConfigurations } from '../../../shared/ops/configuration/read.ts';
 import { QUORUM_MAX } from '../../../shared/wire/codec/configuration.ts';
 import { VERBS } from '../api/members.ts';
 import type { MembersApi } from '../api/members.ts';
@@ -108,20 +107,8 @@ function factsReader(context: ConsoleContext): () => Promise<Facts> {
   return async () => {
     const [reach, { members }] = await Promise.all([context.reach(), context.poll()]);
     const answering = members.flatMap(({ place, response }) => (typeof response === 'string' ? [] : [place]));
-    const addresses = answering.filter(({ role }) => role === 'acceptor').map(({ address }) => address);
     const [view, certificates] = await Promise.all([
-      new Acceptors({
-        addresses,
-        guessed: guessedAmong(answering),
-        tls: reach.tls,
-        timeoutMs: reach.timeoutMs,
-        signal: context.stopping,
-      })
-        .look()
-        .catch((error: unknown) => {
-          if (error instanceof SynodError) return undefined;
-          throw error;
-        }),
+      readConfigurations(members, reach, context.stopping),
       certificatesAt(
         reach,
         answering.map(({ address }) => address),

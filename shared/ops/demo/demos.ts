@@ -16,6 +16,7 @@ import { DemoError, InconclusiveError, Stage } from './stage.ts';
 import type { StageOptions } from './stage.ts';
 import type { Text } from '../language.ts';
 import { text } from '../language.ts';
+import { areFaultsDisabled } from '../faults.ts';
 
 export interface Demo extends Pick<StageOptions, 'drawn' | 'omitted'> {
   readonly about: Text;
@@ -126,7 +127,7 @@ export async function checkCluster(name: string, { takes, acceptors }: Demo, rea
   const another = `start such a cluster with ${start} --data FOLDER --port-base N, and give the demo the same --port-base${alone(`run npm run demo -- ${name} --alone`)}`;
   for (const { address } of places)
     await faults.list(address, timeoutMs, tls).catch((error: unknown) => {
-      if (!(error instanceof ClientError) || error.code !== 'FAILED_PRECONDITION') throw error;
+      if (!areFaultsDisabled(error)) throw error;
       refuse(
         `cuts members off from one another, and that is switched off in ${source}; ` +
           `start it with ${start}${alone(`stop it and run npm run demo -- ${name}`)}`,

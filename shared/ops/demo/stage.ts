@@ -25,6 +25,7 @@ import type { Band } from './picture.ts';
 import type { Narrator } from './narrator.ts';
 import type { Text } from '../language.ts';
 import { text } from '../language.ts';
+import { healFaultsAt } from '../faults.ts';
 
 /**
  * Kills a proposer's process and waits for it to exit. Available only for a cluster that was started just for the demo.
@@ -331,10 +332,9 @@ export class Stage {
       this.#places.map(async (place) => {
         const own = ids.filter((id) => this.#faults.get(id) === place);
         if (own.length === 0) return;
-        const isHealed = await faults.heal(place.address, own, this.#reach.timeoutMs, this.#reach.tls).then(
+        const isHealed = await healFaultsAt(place.address, own, this.#reach).then(
           () => true,
-          // A refused connection means that the member is down, and its faults ended with it.
-          (error: unknown) => error instanceof ClientError && error.refused,
+          () => false,
         );
         if (isHealed) for (const id of own) this.#faults.delete(id);
       }),

@@ -142,10 +142,15 @@ export function actionText(action: FaultAction): string {
 
 const DIRECTION_TEXT: Readonly<Record<FaultDirection, string>> = { in: 'from', out: 'to', both: 'from and to' };
 
+/** Formats what a fault does, such as `cut from and to proposer 1`. */
+export function effectText({ action, direction, peers }: Pick<Fault, 'action' | 'direction' | 'peers'>): string {
+  return `${actionText(action)} ${DIRECTION_TEXT[direction]} ${peersText(peers)}`;
+}
+
 /** Formats a fault as one line, such as `k3: cut from and to proposer 1, until it is healed`. */
 export function faultText({ id, action, peers, direction, forMs }: Fault): string {
   const until = forMs === 0 ? 'until it is healed' : `for ${Math.ceil(forMs / 100) / 10} s more`;
-  return `${id}: ${actionText(action)} ${DIRECTION_TEXT[direction]} ${peersText(peers)}, ${until}`;
+  return `${id}: ${effectText({ action, direction, peers })}, ${until}`;
 }
 
 /** The error of a role whose setting `faults` is off. */

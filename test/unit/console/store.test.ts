@@ -10,8 +10,8 @@ import type { Form, LockQueues, Search, Version } from '../../../services/consol
 import type { Call, ConsoleContext } from '../../../services/console/server/route.ts';
 import { storeRoutes } from '../../../services/console/server/store.ts';
 import { keyBytes, keyText, previewOf } from '../../../services/console/server/store/bytes.ts';
-import { historyOf } from '../../../services/console/server/store/history.ts';
-import type { Past } from '../../../services/console/server/store/history.ts';
+import { pageKeyHistory } from '../../../shared/ops/store/history.ts';
+import type { Past } from '../../../shared/ops/store/history.ts';
 import { followLines, LeaseIds } from '../../../services/console/server/store/leases.ts';
 import { FEEDS_MAX, OFFERED_MS, SharedClients } from '../../../services/console/server/store/sharing.ts';
 import { PAGE_ROWS, SEARCH_KEYS, listKeys, searchKeys } from '../../../services/console/server/store/tree.ts';
@@ -325,7 +325,7 @@ test.each([
   ['...', 0, 'nothing'],
   ['pd'.repeat(6), 0, '13:0 12:1 11:0 10:1 9:0 8:1 7:0 6:1 5:0 4:1 more'],
 ])('the history of %s, compacted at %i, goes on beyond deletions', async (changes, compacted, expected) => {
-  const { rows, before } = await historyOf(pastOf(changes, compacted), changes.length + 1);
+  const { rows, before } = await pageKeyHistory(pastOf(changes, compacted), changes.length + 1);
   expect([...rows.map(({ revision, version }) => `${revision}:${version}`), before].join(' ')).toBe(expected);
 });
 

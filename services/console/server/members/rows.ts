@@ -5,6 +5,7 @@ import { isSame, linksTo } from '../../../../shared/ops/member.ts';
 import type { Diagnosis } from '../../../../shared/ops/diagnosis/diagnose.ts';
 import { whyNotReady } from '../../../../shared/ops/diagnosis/members.ts';
 import { ROLES } from '../../../../shared/ops/endpoints.ts';
+import { summarizeMember } from '../../../../shared/ops/member-rows.ts';
 import type { JournalStatus } from '../../../../shared/wire/gen/synod/v1/acceptor.ts';
 import type { Certificate, MemberDetail, MemberRow, QueueRow } from '../../api/members.ts';
 import type { Who } from '../../api/overview.ts';
@@ -24,20 +25,21 @@ export function rowOf(member: Member, look: ClusterPoll, certificate?: Certifica
   const own = { name: `${role}-${id}`, role, id, address, lasting, standby, state: stateOf(member, look) };
   if (typeof response === 'string')
     return { ...own, notes: member.isPending === true ? [] : [shortened(response)], faults: [] };
-  const { process, logs } = response.status;
+  const { version, uptimeMs, logs, leads, bytes } = summarizeMember(member);
   const facts = factsOf(response, own, look.diagnosis);
   const [queue] = queuesOf(response)
     .filter(({ length }) => length > 0)
     .sort((a, b) => b.length / b.limit - a.length / a.limit);
-  const version = process === undefined ? undefined : shortened(process.version, 40);
   return {
     ...own,
     ...facts,
     notes: notesOf(response),
-    faults: (process?.faults ?? []).slice(0, NOTES_MAX).map((fault) => shortened(fault)),
-    version,
-    uptimeMs: process?.uptimeMs,
-    logs,
+    faults: (response.status.process?.faults ?? []).slice(0, NOTES_MAX).map((fault) => shortened(fault)),
+    version: version === null ? undefined : shortened(version, 40),
+    uptimeMs: uptimeMs ?? undefined,
+    logs: logs ?? undefined,
+    leads: leads ?? undefined,
+    storeBytes: role === 'learner' ? (bytes ?? undefined) : undefined,
     queue,
     certificate,
   };
@@ -86,11 +88,11 @@ function factsOf(response: MemberResponse, who: Who, diagnosis: Diagnosis): Part
       return { disk: hex(introduction?.disk), journal: journalOf(journal, who, diagnosis), syncMs };
     }
     case 'proposer':
-      return { leads: response.status.led };
+      return {};
     case 'learner': {
       const { slots = 0, log = '' } = lagOf(who, diagnosis) ?? {};
       const waitsFor = shortened(response.logs.find((each) => each.log === log)?.waitsFor ?? '');
-      return { disk: hex(response.status.disk), storeBytes: response.status.storeBytes, lag: { slots, log, waitsFor } };
+      return { disk: hex(response.status.disk), lag: { slots, log, waitsFor } };
     }
   }
 }

@@ -1,16 +1,15 @@
 /** Injects, lists and heals faults: those of messages at the members, and those of processes at their parent. */
 import { SynodError, messageOf } from '../../../../shared/base/errors.ts';
-import { isTransient } from '../../../../shared/base/retry.ts';
 import { faults } from '../../../../shared/client/faults.ts';
-import type { Fault, FaultDirection, NewFault } from '../../../../shared/client/faults.ts';
-import { ClientError } from '../../../../shared/client/index.ts';
+import type { Fault, NewFault } from '../../../../shared/client/faults.ts';
 import type { Place } from '../../../../shared/ops/endpoints.ts';
 import { pollMember, gather } from '../../../../shared/ops/gather.ts';
 import type { Member } from '../../../../shared/ops/gather.ts';
-import { isDown } from '../../../../shared/ops/reach.ts';
 import type { Reach } from '../../../../shared/ops/reach.ts';
 import { nameOf } from '../../../../shared/ops/language.ts';
-import { actionText, peersText } from '../../../../shared/wire/codec/fault.ts';
+import { healFaultsAt, lacksFaults, listFaultsAt } from '../../../../shared/ops/faults.ts';
+import type { ListedFaults } from '../../../../shared/ops/faults.ts';
+import { effectText } from '../../../../shared/wire/codec/fault.ts';
 import { keyOf } from '../../api/overview.ts';
 import type { Who } from '../../api/overview.ts';
 import { DELAY_MS, FAULT_MINUTES } from '../../api/play.ts';
@@ -36,8 +35,6 @@ export interface FaultList {
 /** `isStandby`: it answers, and is not a member. One that was removed keeps its faults. */
 type Runner = Place & { readonly isStandby: boolean };
 
-type Listed = readonly Fault[] | 'unwilling' | 'unreachable';
-
 export class FaultInjector {
   readonly #context: ConsoleContext;
   readonly #ask: typeof pollMember;
@@ -57,9 +54,12 @@ export class FaultInjector {
   /** `timeoutMs`: for each member's list. Default: that of a look. */
   async look(timeoutMs?: number): Promise<FaultList> {
     const [reach, signalled] = await Promise.all([this.#context.reach(), this.#signalled()]);
-    const lists = new Map<string, Listed>();
+    const lists = new Map<string, ListedFaults>();
     const members = await this.#members(reach, signalled, async (place) => {
-      lists.set(place.address, await listOf(place, timeoutMs ?? reach.timeoutMs, reach));
+      lists.set(
+        place.address,
+        await listFaultsAt(place.address, { ...reach, timeoutMs: timeoutMs ?? reach.timeoutMs }),
+      );
     });
     const lines = new Map(signalled.map((line) => [line.id, line]));
     const unwilling: Place[] = [];
@@ -67,7 +67,7 @@ export class FaultInjector {
     for (const place of members) {
       const listed = lists.get(place.address) ?? (hasFault(signalled, 'pause', place) ? 'unreachable' : []);
       if (place.isStandby && typeof listed === 'string') continue;
-      if (listed === 'unwilling') unwilling.push(place);
+      if (listed === 'disabled') unwilling.push(place);
       else if (listed === 'unreachable') unreachable.push(place);
       else for (const fault of listed) if (!lines.has(fault.id)) lines.set(fault.id, lineOf(fault, place));
     }
@@ -139,13 +139,8 @@ export class FaultInjector {
     const places = [...others, ...made.map(([, { place }]) => place)];
     const failed: string[] = [];
     const heal = async (place: Place): Promise<number> => {
-      try {
-        if (hasFault(signalled, 'pause', place)) throw new Error('it is paused');
-        return (await faults.heal(place.address, ids, timeoutMs, reach.tls)).length;
-      } catch (error) {
-        if (!areFaultsDisabled(error) && !lacksFaults(error) && !isDown(error)) throw error;
-        return 0;
-      }
+      if (hasFault(signalled, 'pause', place)) throw new Error('it is paused');
+      return healFaultsAt(place.address, ids, { ...reach, timeoutMs });
     };
     let healed = 0;
     await Promise.all(
@@ -235,17 +230,6 @@ function secondsUntil(atMs: number): number {
   return Math.max(0, Math.ceil((atMs - Date.now()) / 1_000));
 }
 
-async function listOf({ address }: Place, timeoutMs: number, { tls }: Reach): Promise<Listed> {
-  try {
-    return (await faults.list(address, timeoutMs, tls)).faults;
-  } catch (error) {
-    if (areFaultsDisabled(error)) return 'unwilling';
-    if (lacksFaults(error) || isDown(error)) return [];
-    if (error instanceof ClientError && isTransient(error)) return 'unreachable';
-    throw error;
-  }
-}
-
 function faultOf(hurt: FaultSpec): NewFault {
   if ('to' in hurt)
     return { action: { kind: 'cut' }, peers: [hurt.to], direction: hurt.kind === 'cut' ? 'both' : 'out' };
@@ -254,23 +238,11 @@ function faultOf(hurt: FaultSpec): NewFault {
     : { action: { kind: 'cut' }, peers: ALL_MEMBERS, direction: 'both' };
 }
 
-const WAYS: Readonly<Record<FaultDirection, string>> = { in: 'from', out: 'to', both: 'from and to' };
-
 function lineOf({ id, action, peers, direction, forMs }: Fault, at: Who): FaultLine {
   const hurt = parseFaultId(id);
   const secondsLeft = forMs === 0 ? null : Math.ceil(forMs / 1_000);
   if (hurt !== null) return toFaultLine(hurt, secondsLeft);
   const member = nameOf(at);
-  const quote = `${id}: ${actionText(action)} ${WAYS[direction]} ${peersText(peers.slice(0, 16))}`;
+  const quote = `${id}: ${effectText({ action, direction, peers: peers.slice(0, 16) })}`;
   return { id, hurt, text: text('a fault at {member}', { member }), quote, cuts: [], secondsLeft };
-}
-
-/** Faults are switched off there. */
-function areFaultsDisabled(error: unknown): boolean {
-  return error instanceof ClientError && error.code === 'FAILED_PRECONDITION';
-}
-
-/** It has no FaultService, like an acceptor in another language. */
-function lacksFaults(error: unknown): boolean {
-  return error instanceof ClientError && error.code === 'UNIMPLEMENTED';
 }

@@ -7,8 +7,8 @@ import { findAuthor } from '../../../../shared/ops/store/changes.ts';
 import type { KeyValue } from '../../../../shared/wire/gen-store/etcd/kv.ts';
 import type { Form, KeyFacts, KeyRequest, Version } from '../../api/store.ts';
 import { keyBytes } from './bytes.ts';
-import { deletionsOf, historyOf } from './history.ts';
-import type { Missing, Past } from './history.ts';
+import { findDeletions, pageKeyHistory } from '../../../../shared/ops/store/history.ts';
+import type { Missing, Past } from '../../../../shared/ops/store/history.ts';
 import { live } from './live.ts';
 import { formatVersion } from './value.ts';
 import { Scheduler } from '../../../../shared/base/scheduler.ts';
@@ -68,9 +68,9 @@ export function followKey(
     const against = await shownAt(request.against, form);
     const past: Past = {
       versionAt: (at) => keyAt(client, { key, keysOnly: true }, at, { signal }),
-      deletionsUpTo: (upTo) => deletionsOf(client, key, { upTo, isThorough: request.isThorough, signal: limited() }),
+      deletionsUpTo: (upTo) => findDeletions(client, key, { upTo, isThorough: request.isThorough, signal: limited() }),
     };
-    const history = await historyOf(past, Math.min(request.older || now, now), present?.revision);
+    const history = await pageKeyHistory(past, Math.min(request.older || now, now), present?.revision);
     const deletedAt = kv === undefined && request.older === 0 ? history.rows[0]?.revision : undefined;
     const rows = history.rows.map(async (row) => ({ ...row, author: await findAuthor(client, BigInt(row.revision)) }));
     return { present, deletedAt, earlier, against, history: { ...history, rows: await Promise.all(rows) } };
