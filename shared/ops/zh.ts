@@ -140,8 +140,8 @@ export const CHINESE = {
     '先在所有接受者都在时提议一个值。然后让 {minorityList} 联系不上任何人，再提议一个值。（客户端还会打开一个会话，占用槽位 0。）',
   'Slot {slot} is chosen all the same: a majority was there. The client noticed nothing.':
     '槽位 {slot} 照样被选定：多数派还在。客户端毫无察觉。',
-  'Now {another} is cut off as well, and no majority is left. Two clients propose: one gives up after {hastyMs} s, the other keeps trying under the same id.':
-    '现在 {another} 也被切断，多数派不复存在。两个客户端提议：一个在 {hastyMs} 秒后放弃，另一个用同一个 id 不断重试。',
+  'Now {another} is cut off as well, and no majority is left. Two clients propose: one gives up after {seconds} s, the other keeps trying under the same id.':
+    '现在 {another} 也被切断，多数派不复存在。两个客户端提议：一个在 {seconds} 秒后放弃，另一个用同一个 id 不断重试。',
   'Nothing is chosen. Paxos can only wait here.': '什么都没有被选定。这时 Paxos 只能等待。',
   'The hasty client is told that its value has no effect and never will: outcome none.':
     '心急的客户端被告知，它的值没有生效，也永远不会生效：结果为 none。',
@@ -335,8 +335,8 @@ export const CHINESE = {
     '一次往返最多需要 {duration}：网络慢，或者进程过载。',
   lags: '落后',
   '{who} lags by {slots}': '{who} 落后 {count} 个槽位',
-  'It lacks what was chosen {lagMs} s ago, most of it in the log {log}. Reads from it wait, or are old.':
-    '它缺少 {lagMs} 秒前已选定的值，大多在日志 {log} 中。从它读取会等待，或读到旧值。',
+  'It lacks what was chosen {seconds} s ago, most of it in the log {log}. Reads from it wait, or are old.':
+    '它缺少 {seconds} 秒前已选定的值，大多在日志 {log} 中。从它读取会等待，或读到旧值。',
   '{who} reaches no phase-{phase} quorum of acceptors': '{who} 联系到的接受者达不到第 {phase} 阶段的法定人数',
   'not all proposers hear one another': '提议者之间不能全部互通',
   'Some proposals may time out. Check --proposers and firewalls.': '部分提案可能超时。请检查 --proposers 和防火墙。',

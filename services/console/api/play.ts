@@ -14,7 +14,7 @@ export const DELAY_MS = 300;
 export const PROBE_LOG = 'console-probe';
 /** The number of slots of the probe's log that learners retain. */
 export const PROBE_SLOTS = 1_000;
-/** The number of probe samples (`Beat`) that are kept. */
+/** The number of probe samples (`ProbeSample`) that are kept. */
 export const SAMPLES_MAX = 60;
 
 export const MEMBER_FAULTS = ['isolate', 'delay', 'pause', 'kill'] as const;

@@ -59,7 +59,7 @@ async function post(
   return response;
 }
 
-/** Sends a query or an action. If it rejects, pass the error to `failureOf`. */
+/** Sends a query or an action. If it rejects, pass the error to `toFailure`. */
 export async function request<Name extends NameOf<'query' | 'act'>>(
   name: Name,
   input: InputOf<Name>,
@@ -68,7 +68,7 @@ export async function request<Name extends NameOf<'query' | 'act'>>(
   return (await (await post(name, input, signal)).json()) as OutputOf<Name>;
 }
 
-/** Checks a token with the server, and stores it if it is valid. If it rejects, pass the error to `failureOf`. */
+/** Checks a token with the server, and stores it if it is valid. If it rejects, pass the error to `toFailure`. */
 export async function signIn(token: string): Promise<void> {
   await post('session', {}, AbortSignal.timeout(SILENT_MS_MAX), { token }).catch((error: unknown) => {
     const failure = toFailure(error);
@@ -83,7 +83,7 @@ export async function signIn(token: string): Promise<void> {
 }
 
 /**
- * Checks credentials with the store, and keeps them if they are valid. If it rejects, pass the error to `failureOf`.
+ * Checks credentials with the store, and keeps them if they are valid. If it rejects, pass the error to `toFailure`.
  */
 export async function logInToStore(store: string, storeUser: StoreUser): Promise<void> {
   await post('store.login', { store }, null, { storeUser });

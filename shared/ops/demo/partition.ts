@@ -42,8 +42,8 @@ export async function partition(stage: Stage): Promise<void> {
   const another = acceptors[quorum - 1] ?? '';
   await stage.scene(
     text(
-      'Now {another} is cut off as well, and no majority is left. Two clients propose: one gives up after {hastyMs} s, the other keeps trying under the same id.',
-      { another, hastyMs: HASTY_MS / 1_000 },
+      'Now {another} is cut off as well, and no majority is left. Two clients propose: one gives up after {seconds} s, the other keeps trying under the same id.',
+      { another, seconds: HASTY_MS / 1_000 },
     ),
     {
       sentence: `With ${another} cut off as well, no majority is left, and nothing is chosen.`,

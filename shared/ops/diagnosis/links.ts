@@ -109,7 +109,7 @@ function blame(all: readonly LinkState[]): { member: Who; peers: Who[]; hearings
 }
 
 /**
- * Finds failed links that `hearingsOf` does not cover: those between acceptors, and those to members that were not
+ * Finds failed links that `findLinkStates` does not cover: those between acceptors, and those to members that were not
  * polled.
  */
 export function otherLinkFindings(members: readonly Member[]): Finding[] {

@@ -363,8 +363,8 @@ const WORDS: { readonly [R in Reason as R['code']]: Entry<R> } = {
   lag: ({ slots, log }, who) => [
     text('lags'),
     text('{who} lags by {slots}', { who, slots: countText(slots, 'slot'), count: slots }),
-    text('It lacks what was chosen {lagMs} s ago, most of it in the log {log}. Reads from it wait, or are old.', {
-      lagMs: LAG_MS / 1_000,
+    text('It lacks what was chosen {seconds} s ago, most of it in the log {log}. Reads from it wait, or are old.', {
+      seconds: LAG_MS / 1_000,
       log: logName(log),
     }),
   ],

@@ -1,4 +1,7 @@
-/** The rows of a chart in Chinese, for the tours of the console: what happened, and its ballot, slots and value. */
+/**
+ * The Chinese text of chart rows, for the console's tours. A row is the event's name followed by its ballot, slots and
+ * value, so this catalogue is keyed by kind of event and not by English text.
+ */
 import type { Traced, TracedVotes } from '../../client/trace.ts';
 import type { TraceKind, TraceMessage } from '../../wire/codec/trace.ts';
 import { reasonOf, shortBallot, valueText } from './words.ts';
@@ -49,7 +52,7 @@ const NAMES: Readonly<Record<Exclude<TraceKind, 'sent' | 'received'> | TraceMess
   any: '请求开放快速投票',
 };
 
-/** In the place of the name, by that and the event's `word`. */
+/** Names that replace those of `NAMES`, keyed by the event's kind and its `word`. */
 const VARIANTS = new Map([
   ['proposed session', '打开会话'],
   ['proposed fast', '收到快速提案'],

@@ -83,7 +83,7 @@ function AllProposals(): VNode {
   );
 }
 
-/** `query` identifies the filter that produced a live value; see `useHeld`. */
+/** `query` identifies the filter that produced a live value; see `useFrozen`. */
 interface Queried {
   readonly query: string | undefined;
 }

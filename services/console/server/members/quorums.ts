@@ -1,4 +1,7 @@
-/** Quorums and losses, given who is out. A cluster has at most 7 acceptors, so there are at most 128 sets to look at. */
+/**
+ * Computes the available quorums and the survivable losses, given the unavailable acceptors. It enumerates all sets of
+ * acceptors, which is cheap because there are at most 7 acceptors.
+ */
 import { bitCount, membersOf } from '../../../../shared/paxos/quorum/quorum.ts';
 import type { QuorumPhase, QuorumSystem } from '../../../../shared/paxos/quorum/quorum.ts';
 import { listText } from '../../../../shared/ops/language.ts';
@@ -6,26 +9,26 @@ import type { Losses, Phase, Quorums, Seat } from '../../api/members.ts';
 import type { Health, Text, Assessment } from '../../api/protocol.ts';
 import { text } from '../language.ts';
 
-/** The acceptors of the configuration at one moment. */
+/** The current state of the configuration's acceptors. `out` lists those that are unavailable. */
 export interface Standing {
   readonly system: QuorumSystem;
-  /** In order. */
+  /** The ids of all acceptors, ascending. */
   readonly ids: readonly number[];
   readonly out: readonly number[];
-  /** These promise, and take no new votes. */
+  /** The acceptors without room, which still make promises but take no new votes. */
   readonly full: readonly number[];
   /** How many learners hold every trimmed value. Undefined if that is not known. */
   readonly copies?: number | undefined;
 }
 
-/** Sets that one list shows. */
+/** The maximum number of sets of acceptors shown in one list. */
 const SHOWN_MAX = 12;
 
 export function verdict(health: Health, words: Text): Assessment {
   return { health, text: words };
 }
 
-/** `lost`: further acceptors that are taken as out. */
+/** Describes the quorums of each phase. `lost` lists further acceptors to treat as unavailable, for a what-if. */
 export function quorumsOf(standing: Standing, lost: readonly number[] = []): Quorums {
   const { system, ids, out, full } = standing;
   const pretended = { ...standing, out: [...out, ...lost] };
@@ -41,7 +44,10 @@ export function quorumsOf(standing: Standing, lost: readonly number[] = []): Quo
   };
 }
 
-/** By the number of further losses, up to the first that is never survived. Empty where there is no quorum already. */
+/**
+ * Returns one row for each number of further losses, up to the first number that always stops the cluster. Empty if
+ * there is no quorum now.
+ */
 export function lossesNow(standing: Standing): Losses[] {
   if (healthOf(standing) === 'bad') return [];
   const left = standing.ids.filter((id) => !standing.out.includes(id));
@@ -66,7 +72,7 @@ export function lossesNow(standing: Standing): Losses[] {
   return rows;
 }
 
-/** Whether a phase has a quorum among those that are left. */
+/** Whether the available acceptors form a quorum for this phase. */
 export function hasQuorum(standing: Standing, phase: QuorumPhase): boolean {
   const { isPhase1, isPhase2, isFast } = standing.system;
   return { phase1: isPhase1, phase2: isPhase2, fast: isFast }[phase](ableFor(standing, phase));
@@ -108,7 +114,10 @@ function verdictOf(standing: Standing): Assessment {
   );
 }
 
-/** `mayLoseData`: this many machines may be all those whose learners hold the trimmed values. */
+/**
+ * Summarizes all ways of losing a given number of acceptors. `mayLoseData` is true if that many machines could include
+ * every learner that holds the trimmed values.
+ */
 function waysVerdict(healths: readonly Health[], mayLoseData: boolean): Assessment {
   const [good, warn] = [
     healths.filter((each) => each === 'good').length,
@@ -140,7 +149,7 @@ function phaseOf(standing: Standing, phase: QuorumPhase): Phase {
     .sort((a, b) => inOrder(a.ids, b.ids));
   const whole = all.filter(({ lacks }) => lacks.length === 0).length;
   const quorums = sample(all, ({ lacks }) => lacks.length === 0);
-  // Without a fast quorum, values are chosen at classic ballots.
+  // A missing fast quorum is not an outage, because values are then chosen at classic ballots.
   const lacking = phase === 'fast' ? 'unknown' : 'bad';
   return {
     phase,
@@ -175,12 +184,12 @@ function ruleOf(system: QuorumSystem, phase: QuorumPhase): Text {
   return count === size ? text('all {size}', { size }) : text('any {count} of {size}', { count, size });
 }
 
-/** By id; empty unless the system is weighted. */
+/** Returns the acceptors' weights by id. Empty unless the system is weighted. */
 function weightsOf({ setting }: QuorumSystem): Map<number, number> {
   return new Map([...setting.matchAll(/(\d+)=(\d+)/g)].map(([, id, weight]) => [Number(id), Number(weight)]));
 }
 
-/** At most SHOWN_MAX, in their order, and at least one of each kind. */
+/** Picks at most `SHOWN_MAX` items in their original order, including at least one of each kind. */
 function sample<T>(all: readonly T[], kindOf: (each: T) => unknown): T[] {
   const firsts = all.filter((each) => all.find((other) => kindOf(other) === kindOf(each)) === each);
   const kept = [...new Set([...firsts, ...all])].slice(0, SHOWN_MAX);

@@ -1,4 +1,7 @@
-/** Injects, lists and heals faults: those of messages at the members, and those of processes at their parent. */
+/**
+ * Injects, lists and heals the playground's faults. Message faults go through the members' FaultService; pausing and
+ * killing go through the members' parent process.
+ */
 import { SynodError, messageOf } from '../../../../shared/base/errors.ts';
 import { faults } from '../../../../shared/client/faults.ts';
 import type { Fault, NewFault } from '../../../../shared/client/faults.ts';
@@ -21,26 +24,35 @@ import { text } from '../language.ts';
 const FAULT_MS = FAULT_MINUTES * 60_000;
 const ALL_MEMBERS = [{ role: undefined, id: undefined }];
 const STATUS = { all: false, logsMax: 0 };
-/** The part of the usual time limit that a member gets when the console stops, so that a failure is logged within --stop-grace. */
+/**
+ * The fraction of the usual timeout that is used for healing at shutdown, so that a failure is still logged within
+ * --stop-grace.
+ */
 const STOP_PART = 1 / 8;
 
 export interface FaultList {
   readonly faults: readonly FaultLine[];
   /** The members that run without the setting `faults`. */
   readonly disabled: readonly Who[];
-  /** The members that may run, and did not list their faults. Of these, `faults` has only what this console injected. */
+  /**
+   * The members that may be running but did not list their faults. For these, `faults` has only what this console
+   * injected.
+   */
   readonly unreachable: readonly Who[];
 }
 
-/** `isStandby`: it answers, and is not a member. One that was removed keeps its faults. */
+/** A member, or a responding standby. Standbys are included because a removed acceptor keeps its faults. */
 type Runner = Place & { readonly isStandby: boolean };
 
 export class FaultInjector {
   readonly #context: ConsoleContext;
   readonly #ask: typeof pollMember;
-  /** Of paused and killed members, by the id of the fault. */
+  /** The timers that resume or restart paused and killed members, by fault id. */
   readonly #revivals = new Map<string, { readonly atMs: number; readonly timer: NodeJS.Timeout }>();
-  /** The faults of messages that this console injected and does not know to be healed, by id: one for each kind and member or link. */
+  /**
+   * The message faults that this console injected and that are not known to be healed, by id. There is at most one per
+   * kind and member or link.
+   */
   readonly #injected = new Map<
     string,
     { readonly hurt: FaultSpec; readonly place: Place; readonly endsAtMs: number }
@@ -51,7 +63,7 @@ export class FaultInjector {
     this.#ask = ask;
   }
 
-  /** `timeoutMs`: for each member's list. Default: that of a look. */
+  /** Lists the faults of all members. `timeoutMs` applies to each member, and defaults to the polling timeout. */
   async look(timeoutMs?: number): Promise<FaultList> {
     const [reach, signalled] = await Promise.all([this.#context.reach(), this.#signalled()]);
     const lists = new Map<string, ListedFaults>();
@@ -89,7 +101,7 @@ export class FaultInjector {
     const place = placeOf(hurt.member);
     if ('to' in hurt) placeOf(hurt.to);
     const { callTimeoutMs: timeoutMs } = this.#context;
-    // The id of a member that missed the look is only what the others say of its address.
+    // Ask the member for its own id. If it missed the poll, the id is only what other members report for its address.
     const { id: own, response, deniesCaller } = await this.#asked(place, { ...reach, timeoutMs }, signalled);
     if (typeof response === 'string' && deniesCaller === true) throw new SynodError('FAILED_PRECONDITION', response);
     if (typeof response === 'string' || own !== place.id)
@@ -97,7 +109,7 @@ export class FaultInjector {
         'FAILED_PRECONDITION',
         `${nameOf(place).en} does not answer, so no fault can be injected there`,
       );
-    // Also where a signal would work: a member that allows no faults is not to be played with.
+    // Check that the member allows faults, even for pause and kill, which would work without its consent.
     await faults.list(place.address, timeoutMs, reach.tls).catch((error: unknown) => {
       if (!lacksFaults(error)) throw error;
       throw new SynodError('FAILED_PRECONDITION', `${nameOf(place).en} does not support faults: choose another member`);
@@ -105,23 +117,26 @@ export class FaultInjector {
     if (hurt.kind === 'pause' || hurt.kind === 'kill') return this.#signal(hurt.member, hurt.kind);
     const id = formatFaultId(hurt);
     this.#injected.set(id, { hurt, place, endsAtMs: Date.now() + FAULT_MS });
-    // One end is enough to cut a link, and makes the request all or nothing.
+    // Inject at only one end of a link. That is enough to cut it, and makes the request all or nothing.
     await faults.add(place.address, { id, forMs: FAULT_MS, ...faultOf(hurt) }, timeoutMs, reach.tls);
   }
 
   /**
-   * Heals these faults; by default all, whoever injected them. Returns whether any was in force. Rejects, with outcome unknown, if a member
-   * that may have one does not answer.
+   * Heals these faults, by default all, whoever injected them. Returns whether any was in force. Rejects with outcome
+   * unknown if a member that may have one does not respond.
    */
   async heal(ids?: readonly string[]): Promise<boolean> {
     const signalled = (await this.#signalled()).filter(({ id }) => ids?.includes(id) ?? true);
-    // First, because a paused member cannot heal its other faults.
+    // Resume processes first, because a paused member cannot heal its message faults.
     for (const { id, hurt } of signalled) if (hurt !== null) await this.#revive(id, hurt.member);
     const ofMessages = ids?.filter((id) => !['pause', 'kill'].includes(parseFaultId(id)?.kind ?? ''));
     return (await this.#healMessages(ofMessages)) || signalled.length > 0;
   }
 
-  /** Heals what this console has done. `isStopping`: its processes may stop with it, so none is started again. Returns as `heal`. */
+  /**
+   * Heals the faults that this console injected, and returns whether any was in force. With `isStopping`, killed
+   * members are not restarted, because the cluster may be stopping too.
+   */
   async undo(isStopping = false): Promise<boolean> {
     if (!isStopping) return this.heal([...this.#injected.keys(), ...this.#revivals.keys()]);
     for (const { timer } of this.#revivals.values()) clearTimeout(timer);
@@ -134,7 +149,8 @@ export class FaultInjector {
     if (ids?.length === 0) return false;
     const [reach, signalled] = await Promise.all([this.#context.reach(), this.#signalled()]);
     const made = [...this.#injected].filter(([id]) => ids?.includes(id) ?? true);
-    // Anybody may have a fault that somebody else injected.
+    // Ask all members unless this console injected every listed fault, since a fault from elsewhere could be at any
+    // member.
     const others = made.length === ids?.length ? [] : await this.#members(reach, signalled);
     const places = [...others, ...made.map(([, { place }]) => place)];
     const failed: string[] = [];
@@ -194,7 +210,10 @@ export class FaultInjector {
     });
   }
 
-  /** All members under their own ids, also those that do not answer, and the standbys that do. `meanwhile` runs for each one that is asked. */
+  /**
+   * Returns all members, reachable or not, under their own ids, and the responding standbys. `meanwhile` runs in
+   * parallel for each one that is polled.
+   */
   async #members(
     reach: Reach,
     signalled: readonly FaultLine[],
@@ -217,7 +236,9 @@ export class FaultInjector {
   }
 }
 
-/** A paused member takes a connection and never answers, which would hold up every look. */
+/**
+ * Whether a member is worth polling. A paused one accepts connections but never responds, which would delay every poll.
+ */
 function canAnswer(place: Place, signalled: readonly FaultLine[]): boolean {
   return place.listening && !hasFault(signalled, 'pause', place);
 }

@@ -32,7 +32,7 @@ export class SharedPlayground {
   /** The state of the acceptors when a page last requested it. */
   #cluster: TaskCluster | undefined;
   /**
-   * Whether `#seats` is newer than the last action. Probe samples are explained only while it is, since older data
+   * Whether `#cluster` is newer than the last action. Probe samples are explained only while it is, since older data
    * would give a wrong explanation.
    */
   #freshness: 'fresh' | 'acting' | 'stale' = 'fresh';

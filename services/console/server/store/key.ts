@@ -41,7 +41,7 @@ export async function keyAt(
   }
 }
 
-/** Follows one key. `patienceMs` limits the search for past deletions. */
+/** Follows one key. `callTimeoutMs` limits the search for past deletions. */
 export function followKey(
   client: StoreClient,
   request: KeyRequest,

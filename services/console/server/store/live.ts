@@ -24,7 +24,7 @@ export interface PollOptions<T> {
   readonly look: () => Promise<T>;
   /** The stamp of a result that the caller has already sent. */
   readonly seen?: number;
-  /** The polling interval. Default: `LOOK_MS`. */
+  /** The polling interval. Default: `POLL_MS`. */
   readonly everyMs?: number;
 }
 
