@@ -112,7 +112,7 @@ export function guessedAmong(places: readonly Place[]): string[] {
 }
 
 /**
- * Finds the members that the flags or the environment name. `callTimeoutMs` is how long to keep asking a DNS server that
+ * Finds the members that the flags or the environment name. `patienceMs` is how long to keep asking a DNS server that
  * does not answer. Throws UsageError for an invalid setting.
  */
 export async function findEndpoints(flags: LocationFlags, io: Surroundings, patienceMs = 0): Promise<Endpoints> {

@@ -96,7 +96,7 @@ const CALL_TIMEOUT_MS = 3 * DEFAULT_TIMING.callMs;
 
 /** Throws a SynodError if a setting is wrong, the recording cannot be read, or the address is in use. The cluster need not run. */
 export async function startConsole(options: ConsoleOptions): Promise<RunningConsole> {
-  const { host = HOST, callTimeoutMs: patienceMs = CALL_TIMEOUT_MS, https, env, recording, processes, log } = options;
+  const { host = HOST, callTimeoutMs = CALL_TIMEOUT_MS, https, env, recording, processes, log } = options;
   if (https === undefined && !isLoopback(host) && options.isInsecure !== true)
     throw new SynodError(
       'FAILED_PRECONDITION',
@@ -112,7 +112,7 @@ export async function startConsole(options: ConsoleOptions): Promise<RunningCons
   const context: ConsoleContext = {
     reach,
     poll: createPoller(reach),
-    callTimeoutMs: patienceMs,
+    callTimeoutMs,
     env,
     recording: recording === undefined ? undefined : await readRecording(recording),
     processes,

@@ -64,11 +64,11 @@ export function proposalsRoutes(context: ConsoleContext): Routes<ProposalsApi> {
 async function proposeTest({
   reach,
   recording,
-  callTimeoutMs: patienceMs,
+  callTimeoutMs,
 }: ConsoleContext): Promise<{ log: string; slot: number }> {
   if (recording !== undefined) throw new SynodError('FAILED_PRECONDITION', 'a recording takes no proposals');
   const { endpoints, tls } = await reach();
-  const client = connect({ tls, proposers: endpoints.reachable('proposer'), learners: [], timeoutMs: patienceMs });
+  const client = connect({ tls, proposers: endpoints.reachable('proposer'), learners: [], timeoutMs: callTimeoutMs });
   try {
     const { log, slot } = await client.propose(TEST_LOG, 'hello from the console');
     return { log, slot };

@@ -90,8 +90,8 @@ export async function makeMove(
   return (await askToLead(await withCallTimeout(context), request.log, request.to)).leader;
 }
 
-async function withCallTimeout({ reach, callTimeoutMs: patienceMs }: ConsoleContext): Promise<Reach> {
-  return { ...(await reach()), timeoutMs: patienceMs };
+async function withCallTimeout({ reach, callTimeoutMs }: ConsoleContext): Promise<Reach> {
+  return { ...(await reach()), timeoutMs: callTimeoutMs };
 }
 
 function describeTakeover(from: number, to: number, isKnown: boolean): Text {

@@ -46,12 +46,12 @@ export function followKey(
   client: StoreClient,
   request: KeyRequest,
   signal: AbortSignal,
-  patienceMs: number,
+  callTimeoutMs: number,
 ): AsyncIterable<KeyFacts> {
   const key = keyBytes(request.key);
   const stamp = async (): Promise<number> =>
     Number((await read(client, { key, keysOnly: true }, { signal })).kvs[0]?.modRevision ?? 0);
-  const limited = (): AbortSignal => AbortSignal.any([signal, AbortSignal.timeout(patienceMs)]);
+  const limited = (): AbortSignal => AbortSignal.any([signal, AbortSignal.timeout(callTimeoutMs)]);
   const shown = (kv: KeyValue, form: Form | undefined): Promise<Version> =>
     PARSING.run('client', request.key, parse(kv, form, signal));
   const shownAt = async (at: number, form: Form | undefined): Promise<KeyFacts['earlier']> => {

@@ -84,11 +84,11 @@ export class Stores {
   }
 
   async #list(): Promise<Listed> {
-    const { reach, callTimeoutMs: patienceMs, stopping } = this.#context;
+    const { reach, callTimeoutMs, stopping } = this.#context;
     const { endpoints, tls } = await reach();
     if (!endpoints.roles.includes('learner')) return { stores: [], cluster: '' };
     const learners = endpoints.reachable('learner');
-    const client = connect({ learners, timeoutMs: patienceMs, ...(tls === undefined ? {} : { tls }) });
+    const client = connect({ learners, timeoutMs: callTimeoutMs, ...(tls === undefined ? {} : { tls }) });
     try {
       return await listStores(client, { signal: stopping });
     } finally {
