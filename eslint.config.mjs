@@ -2,7 +2,7 @@ import js from '@eslint/js';
 import { defineConfig, globalIgnores } from 'eslint/config';
 import tseslint from 'typescript-eslint';
 
-/** Names that Node gives to scripts. The TypeScript files need no such list: the compiler knows. */
+/** Node's globals, declared for the .mjs files. TypeScript files get them from the compiler. */
 const SCRIPT_GLOBALS = Object.fromEntries(
   [
     'process',
@@ -24,7 +24,10 @@ const SCRIPT_GLOBALS = Object.fromEntries(
   ].map((name) => [name, 'readonly']),
 );
 
-/** Time, chance and the process itself come in through ports and events, so that a simulator can be all three. */
+/**
+ * Globals that simulated code must not use. Time, randomness and I/O arrive through ports and events, so that the
+ * simulator can control them.
+ */
 const AMBIENT = [
   'Date',
   'performance',
@@ -48,7 +51,10 @@ const TEXT = { name: 'TextDecoder', message: 'Use decodeText of shared/base/text
 
 const RELATIVE_ONLY = 'This module imports no npm package and no Node module (ARCHITECTURE.md, The layers).';
 
-/** What the simulator can run, and the files among them that plug it into sockets and disks. */
+/**
+ * SOCKET_FREE is the code that the simulator runs. PLUGS lists the exempt files in it, which connect that code to real
+ * sockets, disks and packages.
+ */
 const SOCKET_FREE = [
   'shared/{base,paxos,membership,machine,replica,kv,trace,reconfiguration}/**/*.ts',
   'services/{acceptor,proposer,learner}/**/*.ts',
@@ -78,23 +84,24 @@ export default defineConfig(
     extends: [tseslint.configs.strictTypeChecked, tseslint.configs.stylisticTypeChecked],
     languageOptions: { parserOptions: { projectService: true, tsconfigRootDir: import.meta.dirname } },
     rules: {
-      // Numbers and booleans read the same in a template as with String(); objects do not, and stay forbidden.
+      // Allow numbers and booleans in template literals, where they print sensibly. Objects stay forbidden.
       '@typescript-eslint/restrict-template-expressions': ['error', { allowNumber: true, allowBoolean: true }],
-      // `return this.#refuse(…)` in a function without a result ends a case in one line, and says that nothing follows.
+      // Allow `return this.#refuse(…)` in a void function, as a one-line early exit.
       '@typescript-eslint/no-confusing-void-expression': [
         'error',
         { ignoreArrowShorthand: true, ignoreVoidReturningFunctions: true },
       ],
-      // A leading underscore says that a parameter stands there for its place only.
+      // A leading underscore marks a parameter or variable that is intentionally unused.
       '@typescript-eslint/no-unused-vars': ['error', { argsIgnorePattern: '^_', varsIgnorePattern: '^_' }],
       '@typescript-eslint/switch-exhaustiveness-check': ['error', { considerDefaultExhaustiveForUnions: true }],
-      // `type` imports are erased, which the layers are checked by; the compiler (verbatimModuleSyntax) says where they belong.
+      // Require `import type` for imports that are erased at run time, so that they can be told from real dependencies.
       '@typescript-eslint/consistent-type-imports': 'error',
-      // Loops that end inside are written `for (;;)` or `while (true)`.
+      // Allow `while (true)` for loops that exit from inside.
       '@typescript-eslint/no-unnecessary-condition': ['error', { allowConstantLoopConditions: true }],
-      // It would turn `as T` into `!`, which no-non-null-assertion forbids: an index that was just checked may be read with `as`.
+      // This rule would turn `as T` into `!`, which no-non-null-assertion forbids. We use `as` to read an index that
+      // was just checked.
       '@typescript-eslint/non-nullable-type-assertion-style': 'off',
-      // process.env['NAME'], which the compiler asks for where keys are not known.
+      // The compiler requires brackets for index signatures, as in process.env['NAME'].
       '@typescript-eslint/dot-notation': 'off',
       // Signatures state their types, also where the compiler could infer them.
       '@typescript-eslint/no-unnecessary-type-annotations': 'off',
@@ -121,7 +128,8 @@ export default defineConfig(
   {
     files: ['shared/journal/**/*.ts', 'shared/base/sha256.ts', 'shared/replica/checksums.ts'],
     rules: {
-      // crc32 and SHA-256 are pure functions, and Node has them at the speed of memory.
+      // Allow node:zlib and node:crypto here for fast CRC-32 and SHA-256, which are pure functions and so are
+      // deterministic.
       'no-restricted-imports': [
         'error',
         { patterns: [{ regex: '^(?!node:(zlib|crypto)$)[^.]', message: RELATIVE_ONLY }] },
@@ -164,29 +172,30 @@ export default defineConfig(
   },
   {
     files: ['{deploy,test}/monitoring/**/*.ts'],
-    // Dashboards of the first schema are called deprecated. They are what Grafana reads from files and ConfigMaps, of any age.
+    // The types of Grafana's first dashboard schema are marked deprecated, but every Grafana version reads that schema
+    // from files and ConfigMaps.
     rules: { '@typescript-eslint/no-deprecated': 'off' },
   },
   { files: ['services/cli/**/*.ts', 'test/{bench,chaos,sim}/main.ts'], rules: { 'no-console': 'off' } },
   {
     files: ['test/**/*.ts'],
     rules: {
-      // A test that reads a value that must be there fails by itself when it is not.
+      // Tests may use `!`: if the value is missing, the test fails anyway.
       '@typescript-eslint/no-non-null-assertion': 'off',
-      // expect(object.method) compares the function itself; calling it unbound is not the aim.
+      // expect(object.method) inspects the function and never calls it unbound.
       '@typescript-eslint/unbound-method': 'off',
-      // Stand-ins for a port are async because the port is, and empty because nothing is to happen.
+      // Fakes are often async only to match an interface, and often have empty methods.
       '@typescript-eslint/require-await': 'off',
       '@typescript-eslint/no-empty-function': 'off',
     },
   },
   {
-    // Tests need no type annotations, so no rule asks for types there. The tools beside them are source.
+    // Tests need no type annotations, so type-aware rules are off for them. The tools in test/ are linted like source.
     files: ['test/**/*.ts'],
     ignores: ['test/{bench,chaos,counts,linear,model,sim}/**/!(*.test).ts'],
     extends: [tseslint.configs.disableTypeChecked],
     languageOptions: { parserOptions: { projectService: true } },
-    // An expectation that nobody awaits cannot fail its test.
+    // Keep this one type-aware rule: an assertion that is not awaited cannot fail its test.
     rules: { '@typescript-eslint/no-floating-promises': 'error' },
   },
   { files: ['**/*.mjs'], languageOptions: { globals: SCRIPT_GLOBALS } },

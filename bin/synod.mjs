@@ -1,7 +1,7 @@
 #!/usr/bin/env node
 /**
- * One program for every role, as the container image runs it: `synod acceptor --id 1 …`. The role runs in this very process, so that
- * signals reach it where it is process 1.
+ * The single entry point for all roles, also in the container image: `synod acceptor --id 1 …`. The role runs in this
+ * process, not in a child, so that it receives the signals that a container sends to PID 1.
  */
 import { load } from './load.mjs';
 
@@ -17,9 +17,9 @@ const PROGRAMS = {
   'may-stop': 'services/scaler/may-stop.js',
 };
 
-/** Wrong configuration, as with the roles: another start ends the same way. */
+/** The exit code for a wrong configuration, as the roles use it. Restarting will not help. */
 const REFUSED = 78;
-/** Ended by SIGTERM. */
+/** The exit code after SIGTERM. */
 const TERMINATED = 143;
 
 const HELP = `synod: one program for every role of a Synod cluster.
@@ -70,8 +70,9 @@ if (word === '--help' || word === '-h') {
 }
 
 async function become(role) {
-  // Process 1 is not ended by a signal that nobody handles, and a program handles it only once it is loaded. The import of
-  // synodctl ends only with its command, so this handler cannot be removed after it: it stands back as soon as there is another one.
+  // PID 1 ignores signals that have no handler, and a program installs its handler only once it has loaded. This
+  // handler covers the gap. It cannot be removed after the import, because importing synodctl returns only when its
+  // command has finished. Instead it does nothing once another handler exists.
   process.on('SIGTERM', () => {
     if (process.listenerCount('SIGTERM') === 1) process.exit(TERMINATED);
   });

@@ -1,6 +1,6 @@
 /**
- * `npm run demo -- NAME`: a demonstration for whoever has nothing running. It starts a cluster for it, in a folder that goes with it, and
- * can kill its processes; where one runs already, it is that one, as `synodctl demo` has it.
+ * `npm run demo -- NAME` runs a demonstration without any setup. If a suitable cluster is running, the script uses it,
+ * as `synodctl demo` does. Otherwise it starts a temporary cluster, whose processes the demonstration may kill.
  */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -39,7 +39,7 @@ Example:
 Exit codes: 0 done; 1 refused, or what is told is contradicted by what happened; 2 wrong usage.
 `;
 
-/** A busy machine is slow, not wrong. */
+/** How long the cluster may take to start. The limit is generous so that a busy machine does not cause a failure. */
 const READY_MS_MAX = 300_000;
 
 async function main(argv: readonly string[]): Promise<void> {
@@ -48,7 +48,8 @@ async function main(argv: readonly string[]): Promise<void> {
     process.on(signal, () => {
       abort.abort();
     });
-  // A reader that went away, such as head: the cluster is stopped in order all the same.
+  // If the reader of our output exits (as `head` does), abort instead of crashing, so that the cluster is still
+  // stopped.
   for (const stream of [process.stdout, process.stderr])
     stream.on('error', () => {
       abort.abort();
@@ -74,7 +75,6 @@ async function play(argv: readonly string[], io: Io): Promise<number> {
       return await demo(name, options, found);
     } catch (error) {
       if (!isUnsuitable(error)) throw error;
-      // What could be done about it follows the cause, and is done here.
       io.err(`The cluster that runs cannot show this: ${messageOf(error).split('; ')[0] ?? ''}.`);
     }
   io.err(`${isThere ? 'S' : 'No cluster runs there: s'}tarting one for this, and stopping it at the end …`);
@@ -98,7 +98,9 @@ async function play(argv: readonly string[], io: Io): Promise<number> {
   }
 }
 
-/** The demonstration was refused before it began. What a member refuses has an address. */
+/**
+ * Whether the demonstration itself rejected the cluster before it began. An error from a member would have an address.
+ */
 function isUnsuitable(error: unknown): boolean {
   return error instanceof ClientError && error.code === 'FAILED_PRECONDITION' && error.address === '';
 }

@@ -1,5 +1,5 @@
-// A plugin of buf (buf.gen.store.yaml): writes the descriptors of etcd's messages as a module, for the JSON gateway.
-// A module is there wherever the code is, also in tests that run without a build.
+// A buf plugin (see buf.gen.store.yaml) that writes the descriptors of etcd's messages for the JSON gateway. The output
+// is a module rather than a data file, so that it can be imported both from source and from a bundle.
 import { buffer } from 'node:stream/consumers';
 import { create, fromBinary, toBinary } from '@bufbuild/protobuf';
 import {

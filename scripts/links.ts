@@ -1,13 +1,13 @@
 /**
- * `npm run links`: the links from docs/learn to the lines that keep each rule. A page says `[R8]` or `[some words][promise]`; this program
- * looks the label up in PLACES, and writes the line numbers at the end of the page. test/tidy/links.test.ts fails while
- * they are stale.
+ * `npm run links` updates the links from docs/learn to the source lines that implement each rule. A page uses a
+ * reference link such as `[R8]` or `[some words][promise]`. This program looks the label up in PLACES and writes the
+ * link's definition, with line numbers, at the end of the page. test/tidy/links.test.ts fails if a link is stale.
  */
 import { readFileSync, readdirSync, writeFileSync } from 'node:fs';
 
 /**
- * A file, a text that only the first line holds, and a text of the last line. Without the last, the place is the
- * function that begins in the first line, with its comment.
+ * A range of source lines: the file, a text that occurs only in the range's first line, and a text in its last line.
+ * Without `last`, the range is the function that begins on the first line. A doc comment just above is included.
  */
 export type Place = readonly [file: string, first: string, last?: string];
 
@@ -60,14 +60,19 @@ export const PLACES: Readonly<Record<string, Place>> = {
 
 const NOTICE = '<!-- npm run links writes the lines below. -->';
 const CODE = /```[^]*?```|`[^`\n]*`/g;
-/** Code, links and headings are matched only to be left alone. */
+/**
+ * Matches a rule name such as R8 in plain text. Code, links and headings are matched too, so that rule names in them
+ * are skipped.
+ */
 const BARE_RULE = new RegExp(String.raw`${CODE.source}|\[[^\]\n]*\](?:\([^)]*\))?|^#.*|\b(R\d+)\b`, 'gm');
 const LABEL = /\[(R\d+)\](?![([])|\]\[([\w-]+)\]/g;
 
 /** Reads a file by its path in the repository. */
 export type Read = (path: string) => string;
 
-/** The first and the last line of a place, counted from 1. Throws if the source no longer has it, or has it twice. */
+/**
+ * Returns the first and last line number of a place, counted from 1. Throws if its first line is missing or ambiguous.
+ */
 export function linesOf([file, first, last]: Place, read: Read): [number, number] {
   const lines = read(file).split('\n');
   const mend = 'mend PLACES in scripts/links.ts';
@@ -83,7 +88,7 @@ export function linesOf([file, first, last]: Place, read: Read): [number, number
   return [above + 2, end + 1];
 }
 
-/** The page with every rule that it names as a link, and with the present line numbers. */
+/** Returns the page with each rule name turned into a link, and with current line numbers in the link definitions. */
 export function withLinks(page: string, read: Read): string {
   const [written = ''] = page.split(`\n${NOTICE}`);
   const text = written.replace(BARE_RULE, (match, rule?: string) => (rule === undefined ? match : `[${rule}]`));

@@ -1,4 +1,4 @@
-/** `npm run monitor`: a Prometheus for the cluster of `npm start`, with our rules, while a person looks. */
+/** `npm run monitor` runs Prometheus in the foreground, with Synod's rules, against the cluster of `npm start`. */
 import { existsSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { z } from 'zod';
@@ -52,7 +52,7 @@ const RULES = 'deploy/monitoring/prometheus/rules/*.yaml';
 
 export type MonitorOptions = z.output<typeof flags>;
 
-/** Prints, runs until it is told to stop, and exits. `root` is the folder of this repository. */
+/** Starts Prometheus, prints its URLs, and runs until a signal asks it to stop. `root` is the repository's root. */
 async function main(argv: readonly string[], root: string): Promise<void> {
   for (const stream of [process.stdout, process.stderr]) stream.on('error', () => undefined);
   const asked = stopRequest(new AbortController());
@@ -83,14 +83,14 @@ async function main(argv: readonly string[], root: string): Promise<void> {
 
 export interface Monitor {
   readonly prometheus: RunningPrometheus;
-  /** What is told once it is ready. */
+  /** The text to print once Prometheus is ready. */
   readonly said: string;
   stop(): Promise<void>;
 }
 
 /**
- * Starts it. Throws FAILED_PRECONDITION where Prometheus is not installed or has no certificate, UNAVAILABLE where it
- * cannot listen or does not start.
+ * Starts Prometheus and keeps its list of targets up to date. Throws FAILED_PRECONDITION if Prometheus is not installed
+ * or its certificate is missing, and UNAVAILABLE if the port is in use or Prometheus does not start.
  */
 export async function startMonitor(options: MonitorOptions, root: string): Promise<Monitor> {
   const tls = options.tls ? certificateIn(options.data) : undefined;
@@ -118,7 +118,7 @@ export async function startMonitor(options: MonitorOptions, root: string): Promi
   const prometheus = await startPrometheus({ program, configFile, data: join(folder, 'tsdb'), port });
   const look = async (): Promise<void> => {
     const now = await findTargets(options['port.base']);
-    // A member that was seen once stays: that it is gone is what one wants to be told.
+    // Never remove a target: a member that disappears should show as down and raise an alert.
     const all = [...new Set([...targets.all, ...now.all])];
     if (all.length === targets.all.length) return;
     targets = { all, listening: now.listening };
@@ -126,7 +126,7 @@ export async function startMonitor(options: MonitorOptions, root: string): Promi
     prometheus.reload();
   };
   const timer = setInterval(() => {
-    // One look that fails is followed by the next; what is scraped so far stays.
+    // Ignore a failed search for members. The current targets stay, and the next interval tries again.
     look().catch(() => undefined);
   }, 5 * DEFAULT_TIMING.tickMs);
   return {
@@ -141,7 +141,7 @@ export async function startMonitor(options: MonitorOptions, root: string): Promi
   };
 }
 
-/** The files that `npm start -- --tls` made for Prometheus. */
+/** Returns the paths of the TLS files that `npm start -- --tls` created for Prometheus. Throws if one is missing. */
 function certificateIn(data: string): Required<TlsFiles> {
   const files = filesFor(data, 'reader/prometheus');
   const missing = Object.values(files).find((file) => !existsSync(file));
@@ -153,7 +153,7 @@ function certificateIn(data: string): Required<TlsFiles> {
 }
 
 interface Targets {
-  /** `127.0.0.1:8101`, …: who listens, and who should. */
+  /** The HTTP addresses of all expected members, whether or not they are running, such as `127.0.0.1:8101`. */
   readonly all: readonly string[];
   readonly listening: number;
 }
@@ -186,7 +186,10 @@ function readyLines(url: string, options: MonitorOptions, { all, listening }: Ta
   ].join('\n');
 }
 
-/** Reads flags and environment. Returns the text of `--help` if asked for. Throws INVALID_ARGUMENT with every fault. */
+/**
+ * Parses flags and environment variables. Returns the help text for `--help`. Throws INVALID_ARGUMENT, listing every
+ * invalid setting.
+ */
 export function readOptions(
   argv: readonly string[],
   env: Readonly<Record<string, string | undefined>>,

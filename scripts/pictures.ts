@@ -1,6 +1,6 @@
 /**
- * `npm run pictures [-- FOLDER]`: plays all demonstrations on clusters of their own, and writes what happened as the pictures of
- * docs/learn. Look at each before it is committed: another run is another picture.
+ * `npm run pictures [-- DIRECTORY]` runs the demonstrations on temporary clusters and writes their SVG diagrams for
+ * docs/learn. Every run gives a different diagram, so look at each before committing it.
  */
 import { spawn } from 'node:child_process';
 import { readFileSync } from 'node:fs';
@@ -8,7 +8,10 @@ import { join } from 'node:path';
 
 const ROOT = join(import.meta.dirname, '..');
 
-/** Races between the members add rows to a run, or take some away. It is played again until its picture has this size. */
+/**
+ * The acceptable number of rows in a diagram. Races between members change the number, so a demonstration is repeated
+ * until it fits.
+ */
 const ROWS = { min: 15, max: 20 };
 const TRIES_MAX = 8;
 

@@ -1,16 +1,19 @@
-/** A Prometheus of this machine as a child process: for `npm run monitor` and for the test of dashboards and rules. */
+/**
+ * Runs the locally installed Prometheus as a child process, for `npm run monitor` and the tests of dashboards and
+ * rules.
+ */
 import { spawn } from 'node:child_process';
 import { accessSync, constants } from 'node:fs';
 import { delimiter, join } from 'node:path';
 import { SynodError, messageOf } from '../shared/base/errors.ts';
 import { makeDirectory } from '../shared/process/files.ts';
 
-/** How to get what is not installed, for people. */
+/** Installation instructions, shown when Prometheus is missing. */
 export const HOW_TO_GET =
   'On Debian and Ubuntu: apt-get install prometheus (it brings promtool). Elsewhere: the archive or container image of ' +
   'prometheus.io; put the program on the PATH.';
 
-/** The path of a program of Prometheus, by the PATH; undefined where it is not installed. */
+/** Looks for `prometheus` or `promtool` on the PATH. Returns undefined if the program is not installed. */
 export function findProgram(name: 'prometheus' | 'promtool'): string | undefined {
   return (process.env['PATH'] ?? '')
     .split(delimiter)
@@ -21,40 +24,40 @@ export function findProgram(name: 'prometheus' | 'promtool'): string | undefined
         accessSync(path, constants.X_OK);
         return true;
       } catch {
-        // Not there, or not to be run: the next folder may have it.
+        // The file is missing or not executable, so try the next directory.
         return false;
       }
     });
 }
 
 export interface PrometheusOptions {
-  /** The program, as `findProgram` found it. */
+  /** The path of the executable, from `findProgram`. */
   readonly program: string;
   readonly configFile: string;
-  /** What it stores goes here; made when missing. One Prometheus at a time uses it. */
+  /** Prometheus's data directory, which is created if missing. Only one Prometheus can use it at a time. */
   readonly data: string;
-  /** On 127.0.0.1. */
+  /** The port on 127.0.0.1 on which Prometheus listens. */
   readonly port: number;
-  /** Milliseconds until it must be ready. Default 30,000. */
+  /** How long to wait for Prometheus to become ready. Default 30,000. */
   readonly readyMsMax?: number;
 }
 
 export interface RunningPrometheus {
-  /** `http://127.0.0.1:9090` */
+  /** The base URL, such as `http://127.0.0.1:9090`. */
   readonly url: string;
   readonly pid: number;
-  /** Resolves when the process ended, with what it said last. */
+  /** Resolves when the process has exited, with the end of its output. */
   readonly ended: Promise<string>;
-  /** Reads the configuration anew. */
+  /** Makes Prometheus reload its configuration file. */
   reload(): void;
-  /** Ends it, with SIGTERM and after `msMax` (default 10,000) with SIGKILL. */
+  /** Sends SIGTERM, and SIGKILL if the process is still running after `msMax` (default 10,000). */
   stop(msMax?: number): Promise<void>;
 }
 
-/** How much of what it said is kept to be told when it ends. */
+/** How many trailing characters of Prometheus's output are retained, to be shown when it exits. */
 const WORDS_MAX = 2_000;
 
-/** Starts Prometheus and waits until it answers. Throws UNAVAILABLE with its last words when it does not. */
+/** Starts Prometheus and waits until it is ready. Throws UNAVAILABLE if it exits first or takes too long. */
 export async function startPrometheus(options: PrometheusOptions): Promise<RunningPrometheus> {
   const { program, configFile, data, port, readyMsMax = 30_000 } = options;
   const address = `127.0.0.1:${port}`;

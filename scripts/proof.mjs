@@ -1,6 +1,6 @@
 /**
- * `npm run proof`: everything that looks for broken rules at length, on the sources as they are now, and one verdict. The parts are the
- * commands that one can run by hand. See HELP.
+ * `npm run proof` runs all the long searches for safety violations on the current sources, and prints one verdict. Each
+ * part is a command that can also be run by hand. See HELP.
  */
 import { execFileSync, spawn } from 'node:child_process';
 import { createHash } from 'node:crypto';
@@ -20,12 +20,14 @@ Runs 10,000 seeds of the simulator, plants every fault, searches every state of 
 
 exit: 0 all parts passed, 1 a part failed or the sources changed meanwhile, 2 a wrong flag, 130 or 143 ended by a signal`;
 
-/** Ends a part that hangs; the seeds have taken up to 70 minutes on two cores. */
+/**
+ * The time after which a part counts as hung and is stopped. The simulator's seeds take up to 70 minutes on two cores.
+ */
 const PART_MS_MAX = 120 * 60_000;
-/** For a part that is told to end and undoes what it did. Only one that hangs is killed. */
+/** How long a part may take to clean up after SIGTERM before it is killed. */
 const END_MS_MAX = 120_000;
 
-/** What the parts print after their totals. */
+/** Matches lines that the parts print after their summary line. These are skipped when looking for the summary. */
 const AFTERWORD = /^(The result is in |about a minute on this machine: )/;
 
 const CHAOS = 'test/chaos/main.ts';
@@ -33,8 +35,8 @@ const CHAOS = 'test/chaos/main.ts';
 const say = (line) => process.stdout.write(`${line}\n`);
 
 /**
- * The parts in a list run one after the other, and the lists beside each other: real processes mostly wait, and the others calculate on
- * what they leave.
+ * Returns lists of parts. The lists run concurrently, and the parts within a list run in order. The chaos run mostly
+ * waits for its processes, so the CPU-bound parts can use the remaining processor time.
  */
 function partsOf(rehearse, work) {
   const sim = 'test/sim/main.ts';
@@ -52,7 +54,7 @@ function partsOf(rehearse, work) {
   return [
     [{ name: 'chaos on real processes, 20 minutes', args: [...chaos, '--seconds', '1200'] }],
     [
-      // First, because a new bug shows here soonest.
+      // The simulator runs first because it is the most likely to find a new bug quickly.
       { name: '10,000 seeds', args: [sim, '--seeds', '10000'] },
       { name: 'every planted fault', args: [sim, '--planted'] },
       { name: 'every state of the small worlds', args: ['test/model/main.ts'] },
@@ -69,7 +71,7 @@ function git(...args) {
   });
 }
 
-/** The commit, what differs from it, and a fingerprint of both, by which a change is seen. */
+/** Returns the commit, the uncommitted changes, and a hash of both, which detects edits during the run. */
 function sources() {
   try {
     const commit = git('rev-parse', 'HEAD').trim();
@@ -85,7 +87,10 @@ function sources() {
 
 const running = new Set();
 
-/** A detached child has a session of its own. With autogroups, Linux shares the processor equally among sessions, whatever their processes' priority. */
+/**
+ * Gives a child process the lowest priority. A detached child has its own session, and Linux autogroups share the
+ * processor equally among sessions regardless of process priority, so the autogroup's priority is lowered too.
+ */
 function lowerPriority(pid) {
   const low = constants.priority.PRIORITY_LOW;
   setPriority(pid, low);
@@ -96,12 +101,16 @@ function lowerPriority(pid) {
   }
 }
 
-/** Runs a part to its end. What it prints goes to a file; the last line that is not a detail stands for it. */
+/**
+ * Runs one part with its output redirected to a file. The last unindented line of the output is reported as its
+ * summary.
+ */
 async function play({ name, args }, work) {
   const output = join(work, `${name.replace(/\W+/g, '-')}.txt`);
   const file = openSync(output, 'w');
   const began = performance.now();
-  // A group of its own, so that nothing of it stays. Its folders are made in ours.
+  // Start the part in its own process group, so that all its descendants can be killed. Its temporary files go into
+  // `work`.
   const child = spawn(process.execPath, args, {
     cwd: ROOT,
     detached: true,
@@ -129,7 +138,7 @@ async function play({ name, args }, work) {
 
 const minutes = (seconds) => (seconds < 100 ? `${seconds} s` : `${Math.round(seconds / 60)} minutes`);
 
-/** Lets a part undo what it did, and kills it if it does not. */
+/** Sends SIGTERM so that the part can clean up, and kills its process group if it has not exited in time. */
 function end(child) {
   child.kill('SIGTERM');
   setTimeout(() => running.has(child) && killGroup(child), END_MS_MAX).unref();
@@ -139,7 +148,7 @@ function killGroup({ pid }) {
   try {
     if (pid !== undefined) process.kill(-pid, 'SIGKILL');
   } catch {
-    // Nothing of it is left.
+    // The process group has already exited.
   }
 }
 

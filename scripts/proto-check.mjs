@@ -13,13 +13,13 @@ import { join } from 'node:path';
 const root = join(import.meta.dirname, '..');
 const bin = join(root, 'node_modules/.bin');
 const baseline = join('proto', 'baseline.binpb');
-/** What is generated, and by which template. */
+/** Each directory of generated code, with the buf template that generates it. */
 const GENERATED = {
   [join('shared', 'wire', 'gen')]: 'buf.gen.yaml',
   [join('shared', 'wire', 'gen-store')]: 'buf.gen.store.yaml',
 };
 
-/** Runs buf in the repository; ends this process with its output when it fails. */
+/** Runs buf in the repository. If buf fails, prints its output and exits. */
 function buf(what, args) {
   const env = { ...process.env, PATH: `${bin}:${process.env.PATH ?? ''}` };
   const run = spawnSync(join(bin, 'buf'), args, { cwd: root, env, encoding: 'utf8' });
@@ -32,7 +32,7 @@ function fail(message) {
   process.exit(1);
 }
 
-/** Files below a folder with what is in them. */
+/** Reads all TypeScript files below a directory into a map from relative path to content. */
 function contents(folder) {
   const names = readdirSync(folder, { recursive: true, encoding: 'utf8' }).filter((name) => name.endsWith('.ts'));
   return new Map(names.sort().map((name) => [name, readFileSync(join(folder, name), 'utf8')]));
@@ -40,7 +40,7 @@ function contents(folder) {
 
 function checkGenerated(generated, template) {
   const folder = mkdtempSync(join(tmpdir(), 'synod-gen-'));
-  // `fail` ends the process, which runs no `finally`.
+  // Clean up in an exit handler, because `fail` calls process.exit, which skips `finally` blocks.
   process.on('exit', () => rmSync(folder, { recursive: true }));
   buf('the code cannot be generated', ['generate', '--template', template, '-o', folder]);
   const now = contents(join(root, generated));

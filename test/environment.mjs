@@ -1,28 +1,30 @@
 /**
- * Node as jest gives it to tests, and two things about each file:
- * - Time never decides a test. `testTimeout` of jest.config.mjs ends one that hangs; a file may ask for more time, not for less.
- * - The shell does not decide one either: its umask, its proxies, its colours and its settings for a real cluster do not count.
+ * Jest's Node environment, with two additions that make results independent of the machine:
+ * - A test file can raise the `testTimeout` of jest.config.mjs but not lower it. Timeouts exist only to stop hung
+ *   tests.
+ * - The shell's umask, proxies, colour settings and SYNOD_ variables for a real cluster are overridden or removed.
  */
 import { runInContext } from 'node:vm';
 import { TestEnvironment } from 'jest-environment-node';
 
-/** Variables that steer the tests themselves. */
+/** Matches the environment variables that configure the tests themselves. These are not removed. */
 const OF_TESTS = /^SYNOD_((TEST|SIM|FUZZ|HOSTILE|E2E|CHAOS)_.*|CHROMIUM|CONSOLE_KEYS|ETCD_STEPS|INTEROP|SUITES)$/;
-// SYNOD_ENDPOINTS, for one, would send the commands of the tests to a real cluster.
+// Remove the user's settings. SYNOD_ENDPOINTS, for example, would send the tests' commands to a real cluster.
 for (const name of Object.keys(process.env))
   if (/^(SYNOD|ETCDCTL)_/.test(name) && !OF_TESTS.test(name)) Reflect.deleteProperty(process.env, name);
-// Tests read what programs print.
+// Tests compare the output of programs, so it must not contain colour codes.
 delete process.env.FORCE_COLOR;
-// A test counts on the default number of threads.
+// One test depends on the default size of libuv's thread pool.
 delete process.env.UV_THREADPOOL_SIZE;
-// For the plain gRPC clients of tests. The proxy itself stays set, because compilers may need it to fetch packages.
+// Make the tests' gRPC clients bypass a proxy for loopback. The proxy stays set, because compilers may need it to fetch
+// packages.
 process.env.no_grpc_proxy = 'localhost,127.0.0.1,127.0.0.0/8,::1';
 // Roles refuse a data directory that its group can write.
 process.umask(0o022);
 
 /**
- * In jest's context each use of a global calls into Node and through a proxy; a constant of the same name does not.
- * A test cannot replace these, so clocks and timers are not among them.
+ * Shadows common globals with constants, for speed: in jest's VM context, every access to a real global goes through a
+ * slow interceptor. Tests cannot replace these constants, so clocks and timers are left out.
  */
 const FAST_GLOBALS = `const {
   Array, ArrayBuffer, BigInt, Boolean, Buffer, DataView, Error, Float64Array, Int32Array, JSON, Map, Math, Number, Object, Promise,

@@ -1,10 +1,13 @@
-/** The commands of synodctl, from commander's definitions. */
+/** Generates the reference page of synodctl's commands from their commander definitions. */
 import type { CommandUnknownOpts as Command, Option } from '@commander-js/extra-typings';
 import { processIo } from '../../services/cli/io.ts';
 import { programOf } from '../../services/cli/program.ts';
 import { code, page, table } from './markdown.ts';
 
-/** Commands that do something, with the words that lead to them. A mere group, such as `kv`, has no flags of its own. */
+/**
+ * Lists the runnable commands below `parent`, with their full names. Pure groups such as `kv`, which have subcommands
+ * and no flags, are omitted.
+ */
 function commandsBelow(parent: Command, before = ''): { words: string; command: Command }[] {
   return parent.commands.flatMap((command) => {
     const words = `${before}${command.name()}`;
@@ -20,7 +23,7 @@ function argumentsOf({ registeredArguments }: Command): string[] {
   });
 }
 
-/** `--log NAME`. */
+/** Formats an option for the page: `--log <name>` becomes `--log NAME`. */
 function flagOf({ flags }: Option): string {
   return flags.replace(/<(.*)>/, (_, value: string) => value.toUpperCase());
 }

@@ -1,4 +1,4 @@
-/** The reasons of errors, from the tables that members and the client use. */
+/** Generates the reference page of error reasons from the tables that the members and the client use. */
 import {
   CALLER_REASONS,
   CLIENT_REASONS,

@@ -2,19 +2,19 @@ export function code(text: string): string {
   return `\`${text}\``;
 }
 
-/** A table without padding, so that a longer cell changes one line. */
+/** Formats a Markdown table. Cells are not padded, so that editing one cell changes only one line. */
 export function table(head: readonly string[], rows: readonly (readonly string[])[]): string {
   const line = (row: readonly string[]): string => `| ${row.map((cell) => cell.replaceAll('|', '\\|')).join(' | ')} |`;
   return [head, head.map(() => '-'), ...rows].map(line).join('\n');
 }
 
-/** A page of these paragraphs. `source` is what to change instead of it. */
+/** Formats a generated page. A notice at its top names `source` as the place to edit. */
 export function page(title: string, source: string, paragraphs: readonly string[]): string {
   const notice = `<!-- Made by \`npm run reference\` from ${source}. -->`;
   return `${[`# ${title}`, notice, ...paragraphs].filter((each) => each !== '').join('\n\n')}\n`;
 }
 
-/** The items by their keys, in the order in which the keys first appear. */
+/** Groups items by key, in the order in which the keys first appear. */
 export function grouped<T>(items: Iterable<T>, keyOf: (item: T) => string): Map<string, [T, ...T[]]> {
   const groups = new Map<string, [T, ...T[]]>();
   for (const item of items) {

@@ -1,4 +1,4 @@
-/** All metrics, from the help texts of the registries. */
+/** Generates the reference page of metrics from their help texts. */
 import { ROLES, catalogue } from '../../deploy/monitoring/catalogue.ts';
 import type { Metric } from '../../deploy/monitoring/catalogue.ts';
 import { code, grouped, page, table } from './markdown.ts';

@@ -1,4 +1,4 @@
-/** What the package exports, from the declarations and their docstrings. */
+/** Generates the reference page of the package's exports from their declarations and docstrings. */
 import { readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import ts from 'typescript';
@@ -14,7 +14,7 @@ interface Export {
   readonly node: ts.Declaration;
 }
 
-/** Throws for an export or a method without a docstring, and for a function or a method that no example calls. */
+/** Returns the page. Throws if an export or method has no docstring, or if no example calls a function or method. */
 export function packagePage(root: string): string {
   const entries = entryPoints(root);
   const all = entries.flatMap(({ exported }) => exported);
@@ -30,7 +30,10 @@ export function packagePage(root: string): string {
   return text;
 }
 
-/** The entry points of package.json, each with the exports that no earlier one has. */
+/**
+ * Lists the entry points in package.json with their exports. A symbol exported twice is listed under the first entry
+ * point.
+ */
 function entryPoints(root: string): { name: string; exported: Export[] }[] {
   const manifest = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8')) as {
     exports: Record<string, { types?: string }>;
@@ -59,7 +62,10 @@ function entryPoints(root: string): { name: string; exported: Export[] }[] {
   });
 }
 
-/** Only declarations are printed, so neither packages nor the standard library are read. */
+/**
+ * Parses the files and their relative imports. Packages and the standard library are skipped, because the page only
+ * prints declarations.
+ */
 function programOf(files: readonly string[]): ts.Program {
   const options = { module: ts.ModuleKind.ESNext, types: [], noLib: true };
   const host = ts.createCompilerHost(options, true);
@@ -87,13 +93,16 @@ function membersOf(node: ts.Node): ts.NamedDeclaration[] {
   );
 }
 
-/** Functions first, then what has methods, then plain types. */
+/**
+ * Returns an export's position in the page's order: functions, then classes and interfaces with methods, then plain
+ * types.
+ */
 function rankOf(node: ts.Node): number {
   if (ts.isFunctionDeclaration(node)) return 0;
   return membersOf(node).some(isMethod) ? 1 : 2;
 }
 
-/** How calls of a function, or of the methods of an object, begin. */
+/** Returns the texts to look for in the examples: `name(` for a function, and `.method(` for each method of a type. */
 function callsOf({ name, node }: Export): string[] {
   if (ts.isFunctionDeclaration(node)) return [`${name}(`];
   return membersOf(node)

@@ -5,7 +5,7 @@ import { packagePage } from './package.ts';
 import { rightsPage } from './rights.ts';
 import { settingsPage } from './settings.ts';
 
-/** The pages of docs/reference by their paths, as the sources in the repository at `root` make them. */
+/** Generates all pages of docs/reference from the repository at `root`. Returns their texts by path. */
 export async function referencePages(root: string): Promise<Record<string, string>> {
   return {
     'docs/reference/commands.md': commandsPage(),

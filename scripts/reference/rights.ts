@@ -1,10 +1,10 @@
-/** Who may call what, from the lists that the guard of every server reads. */
+/** Generates the reference page of who may call each method, from the same tables that the servers enforce. */
 import { RIGHTS } from '../../shared/wire/rights.ts';
 import type { Rights } from '../../shared/wire/rights.ts';
 import { STORE_RIGHTS } from '../../shared/wire/store-rights.ts';
 import { code, grouped, page, table } from './markdown.ts';
 
-/** A row for each service and kind of callers. */
+/** Formats a table with one row for each combination of a service and a set of allowed callers. */
 function rightsTable(rights: Rights): string {
   const methods = [...rights].map(([path, roles]) => {
     const [, service = '', method = ''] = /\.(\w+)\/(\w+)$/.exec(path) ?? [];

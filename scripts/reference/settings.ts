@@ -1,4 +1,4 @@
-/** The settings of all programs, from the schemas that read them. */
+/** Generates the reference page of all programs' settings from the schemas that parse them. */
 import type { z } from 'zod';
 import { acceptorSettings } from '../../services/acceptor/config.ts';
 import { backupSettings } from '../../services/backup/config.ts';

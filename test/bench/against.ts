@@ -1,4 +1,7 @@
-/** Two clusters under the same load in turn: of this build and of another one, or with TLS and without. */
+/**
+ * Compares two clusters by alternating the same load between them: this build against another, or TLS against
+ * plaintext.
+ */
 import { existsSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
@@ -13,19 +16,25 @@ import { runLoad } from './workers.ts';
 
 export interface Compared {
   readonly name: string;
-  /** The first cluster to the second, pair by pair: proposals a second, their median latency, and processor time of all roles for each. */
+  /**
+   * Ratios of the first cluster to the second, one per pair of runs: proposals per second, median latency, and all
+   * roles' CPU time per proposal.
+   */
   readonly speed: readonly number[];
   readonly latency: readonly number[];
   readonly cpu: readonly number[];
   readonly failures: number;
 }
 
-/** A client process with 1,000 calls needs a while until its own code is compiled. */
+/**
+ * The warm-up before each run. A client process with 1,000 calls in flight needs this long for the JIT to compile its
+ * code.
+ */
 const WARM_UP_MS = 2_000;
 
 type Start = (options: ClusterOptions) => Promise<Cluster>;
 
-/** `other`: a folder with another version, built. */
+/** Compares this build with the one in `other`, a checkout of another version that has been built. */
 export async function measureAgainst(
   other: string,
   folder: string,
@@ -39,7 +48,7 @@ export async function measureAgainst(
   return measureBoth([startCluster, start], folder, options, signal, say);
 }
 
-/** This build with TLS beside itself without. */
+/** Compares this build with TLS against the same build without TLS. */
 export function measureTls(
   folder: string,
   options: BenchOptions,
@@ -81,7 +90,7 @@ async function compare(
   const [speed, latency, cpu]: [number[], number[], number[]] = [[], [], []];
   let failures = 0;
   for (let pair = 0; pair < options.pairs; pair++) {
-    // The order changes each time, so that what drifts hurts both alike.
+    // Alternate the order, so that drift in the machine's speed affects both clusters equally.
     const first = await run(each, pair % 2 === 0 ? mine : theirs, options);
     const second = await run(each, pair % 2 === 0 ? theirs : mine, options);
     const [a, b] = pair % 2 === 0 ? [first, second] : [second, first];

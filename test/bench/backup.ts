@@ -1,4 +1,4 @@
-/** What does a backup cost the cluster that it follows, and how long does a large store take to come back? */
+/** Measures how much a running backup slows a cluster down, and how long it takes to restore a large store. */
 import { spawn } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
@@ -27,7 +27,7 @@ const VALUE_BYTES = 4_000;
 const PUTS_AT_ONCE = 100;
 const BACKUP_MS_MAX = 3_600_000;
 
-/** Returns the lines of two tables. */
+/** Runs both measurements, and returns their tables as lines of Markdown. */
 export async function measureBackup(
   folder: string,
   options: BenchOptions,
@@ -85,7 +85,7 @@ async function measurePuts(side: Started<Cluster>, folder: string, options: Opti
   const pairs = [];
   for (let pair = 0; pair < options.pairs; pair++) {
     say(`Pair ${pair + 1} of ${options.pairs} …`);
-    // The store grows, so neither side always comes first.
+    // Alternate which run comes first, because the store grows from run to run.
     const early = pair % 2 === 0 ? await run() : undefined;
     const followed = await withFollower(side.cluster!, join(folder, 'backup'), run);
     pairs.push({ followed, alone: early ?? (await run()) });

@@ -1,4 +1,4 @@
-/** What the parts of an acceptor need around them in a test. */
+/** Limits and a scheduler for unit tests of an acceptor's components. */
 import { divideMemory, type Limits } from '../../services/acceptor/limits.ts';
 import { memoryOf } from '../../shared/base/budget.ts';
 import type { Clock } from '../../shared/base/clock.ts';
@@ -8,7 +8,7 @@ import { silentLog } from './silent-log.ts';
 
 const STILL: Clock = { now: () => 0, after: () => () => undefined };
 
-/** Those of a process with so much memory. */
+/** Returns the limits of an acceptor process that has `bytes` of memory. */
 export function acceptorLimits(bytes = 2 ** 30): Limits {
   return divideMemory(memoryOf(bytes, silentLog, STILL), DEFAULT_TIMING);
 }

@@ -1,6 +1,7 @@
 /**
- * A cluster is written to and hurt while `synod backup` follows it. Its state is noted at 20 revisions, by snapshots of
- * the store that the cluster gives itself. Then the cluster is destroyed, and each of those states is restored.
+ * An end-to-end test of backup and restore. Clients write to a cluster and members are killed while `synod backup`
+ * follows it. At 20 points the test records the expected state from the cluster's own snapshots of the store. Then it
+ * destroys the cluster and restores each of those states from the backup.
  */
 import { spawn } from 'node:child_process';
 import type { ChildProcess } from 'node:child_process';
@@ -38,13 +39,13 @@ import { synodctl } from './synodctl.ts';
 import { HANGS_MS } from './until.ts';
 
 const POINTS = 20;
-/** Of each writer, around each point and each fault. */
+/** The number of writes that each writer makes around each recorded point and each fault. */
 const WRITES = 10;
 const STORE = storeLog(1);
 const CALL = { timeoutMs: HANGS_MS };
 const SYNOD = join(ROOT, 'bin', 'synod.mjs');
 
-/** What is killed after which point. It comes back after the next but one. */
+/** The member to kill after a given point. The member is restarted two points later. */
 const FAULTS = new Map<number, readonly ['acceptor' | 'proposer' | 'learner', number]>([
   [2, ['learner', 1]],
   [6, ['acceptor', 2]],
@@ -55,11 +56,17 @@ const FAULTS = new Map<number, readonly ['acceptor' | 'proposer' | 'learner', nu
 interface State {
   /** Keys with their revisions, leases, users and roles. */
   readonly store: readonly string[];
-  /** The values of a log and of decrees that are written only between two points. */
+  /**
+   * The values in a log and in single decrees. These are written only between points, so their state at a point is
+   * exact.
+   */
   readonly values: readonly string[];
 }
 
-/** `started`: the points, from 0, whose restored clusters are run. The others are compared as they are replayed. */
+/**
+ * Defines the tests. `started` lists the points (from 0) whose restored cluster is really started. The other points are
+ * checked only by replaying the backup.
+ */
 export function drill(started: readonly number[]): void {
   const folder = scratch();
   const backup = join(folder.path, 'backup');
@@ -119,7 +126,7 @@ export function drill(started: readonly number[]): void {
       if (point % 7 === 5) await underLoad(client, point, endFollower).then(startFollower);
     }
     busy = await valuesAt(client, 'busy');
-    // The default store stays as it is.
+    // Restoring into another store must leave the default store unchanged.
     const said = await ctl(
       old,
       'restore',
@@ -172,7 +179,7 @@ export function drill(started: readonly number[]): void {
     try {
       const logs = ['notes', ...Array.from({ length: point + 1 }, (_, at) => `decree-${at}`)];
       const values = (await Promise.all(logs.map((log) => valuesAt(client, log)))).flat().sort();
-      // The second learner has started empty.
+      // Check both learners: the second one started with no data and had to copy it.
       for (const id of [1, 2])
         expect({
           store: textsOf(await recordsAt(restored, restored.member('learner', id).etcd ?? '')),
@@ -197,7 +204,7 @@ function clientOf({ cluster }: Harness): SynodClient {
   return connect({ stores, proposers: cluster.addresses('proposer'), learners: cluster.addresses('learner'), ...CALL });
 }
 
-/** Of a learner that runs. */
+/** Returns the etcd address of any running learner. */
 function etcdOf({ cluster }: Harness): string {
   return (
     cluster.members.find(({ role, id, etcd }) => etcd !== undefined && cluster.pid(role, id) !== undefined)?.etcd ?? ''
@@ -205,8 +212,8 @@ function etcdOf({ cluster }: Harness): string {
 }
 
 /**
- * Acts in the middle of a fixed number of writes, so that a slow machine gets no more to do. Several writers go on at
- * once, so that commands hold several transactions. A write may fail with the member that has it.
+ * Runs `act` halfway through a fixed number of writes, so that a slow machine does not end up with more data. The
+ * writers run concurrently, so that commands contain several transactions. A write may fail if its member is killed.
  */
 async function underLoad<T>(client: SynodClient, point: number, act: () => Promise<T>): Promise<T> {
   const writes: ((count: number) => Promise<unknown>)[] = [
@@ -229,7 +236,10 @@ async function underLoad<T>(client: SynodClient, point: number, act: () => Promi
   return acted!;
 }
 
-/** These changes have no revisions of their own. The put comes last, so every later revision has them. */
+/**
+ * Changes leases and users. Such changes do not advance the revision, so a final put makes a revision that includes
+ * them all.
+ */
 async function changeLeasesAndUsers(harness: Harness, point: number): Promise<void> {
   const store = harness.at(etcdOf(harness));
   const ID = BigInt(100 + point);
@@ -254,7 +264,10 @@ async function recordsAt(harness: Harness, address: string): Promise<Recorded[]>
   return records;
 }
 
-/** Without what a restore changes: the revision of the store, and the time that a lease has left. */
+/**
+ * Formats snapshot records for comparison, omitting what a restore changes: the store's revision and each lease's
+ * remaining time.
+ */
 function textsOf(records: Iterable<Recorded>): string[] {
   return [...records].flatMap((record) => {
     if (record.$case === 'origin') return [];

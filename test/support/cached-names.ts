@@ -1,4 +1,7 @@
-/** The system's resolver for one process, with a cache before it that keeps what it answered until the test empties it. */
+/**
+ * Replaces this process's DNS lookup with a fake that caches each answer, including "not found", until the test calls
+ * `expire`.
+ */
 import dns from 'node:dns';
 import { isIP } from 'node:net';
 
@@ -17,12 +20,12 @@ export class CachedNames {
     dns.promises.lookup = lookup as unknown as typeof dns.promises.lookup;
   }
 
-  /** What the name stands for, for those who ask past the cache. */
+  /** Sets a name's real address. Lookups return it only if no earlier answer is cached. */
   set(name: string, ip: string): void {
     this.#addresses.set(name, ip);
   }
 
-  /** What was answered is forgotten, as after 30 s in most clusters. */
+  /** Empties the cache, as happens after 30 s in most Kubernetes clusters. */
   expire(): void {
     this.#cache.clear();
   }

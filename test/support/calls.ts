@@ -1,4 +1,4 @@
-/** Calls and streams in memory, for unit tests and the simulator: the test plays the client. */
+/** In-memory calls and streams for unit tests and the simulator. The test acts as the client. */
 import type { BidiHandler, Call, Listener, Stream } from '../../shared/wire/calls.ts';
 import type { Caller } from '../../shared/wire/codec/header.ts';
 
@@ -31,7 +31,7 @@ export class MemoryCall implements Call {
     this.#metadata = facts.metadata;
   }
 
-  /** Callbacks of `onCancelled` that it keeps. */
+  /** The number of `onCancelled` callbacks that are registered. */
   get listeners(): number {
     return this.#onCancelled.size;
   }
@@ -53,23 +53,26 @@ export class MemoryCall implements Call {
     this.#onStopping = callback;
   }
 
-  /** The client gives up. */
+  /** Cancels the call, as a client would. */
   cancel(): void {
     if (this.isCancelled) return;
     this.isCancelled = true;
     for (const callback of this.#onCancelled) callback();
   }
 
-  /** The server is to stop. */
+  /** Notifies the handler that the server is shutting down. */
   stop(): void {
     this.#onStopping?.();
   }
 }
 
 export interface StreamFacts<Res> extends CallFacts {
-  /** False: the client takes messages only in `read`, and the stream is full with one. Default true. */
+  /**
+   * If false, the client consumes messages only when the test calls `read`, and one unread message fills the stream.
+   * Default true.
+   */
   readonly isReading?: boolean;
-  /** Gets what the client takes, instead of `received`. */
+  /** If set, this callback gets the messages that the client consumes, and `received` stays empty. */
   readonly onReceived?: (message: Res) => void;
 }
 
@@ -77,7 +80,7 @@ export class MemoryStream<Res, Req = never> extends MemoryCall implements Stream
   onDrain: (() => void) | undefined;
   isReading: boolean;
   isPaused = false;
-  /** What the client has taken, and what it has not. */
+  /** `received` has the messages that the client has consumed, and `unsent` those that still wait for it. */
   readonly received: Res[] = [];
   readonly unsent: Res[] = [];
   /** How the handler has ended the stream. */
@@ -85,7 +88,7 @@ export class MemoryStream<Res, Req = never> extends MemoryCall implements Stream
   error: unknown;
   readonly #receive: (message: Res) => void;
   readonly #unheard: (() => void | Promise<void>)[] = [];
-  /** The length of the message to which a piece belongs. */
+  /** For each piece given to `sendPiece`, the length of its whole message. */
   readonly #lengths = new Map<unknown, number>();
   readonly #pieces: Uint8Array[] = [];
   #listener: Listener<Req> | undefined;
@@ -96,7 +99,7 @@ export class MemoryStream<Res, Req = never> extends MemoryCall implements Stream
     this.#receive = facts.onReceived ?? ((message) => this.received.push(message));
   }
 
-  /** A message that is no bytes counts as one byte. */
+  /** The size of the waiting messages. A message that is not a byte array counts as one byte. */
   get unsentBytes(): number {
     return this.unsent.reduce((sum, each) => sum + (each instanceof Uint8Array ? each.length : 1), 0);
   }
@@ -108,7 +111,7 @@ export class MemoryStream<Res, Req = never> extends MemoryCall implements Stream
     return this.unsent.length === 0;
   }
 
-  /** The client gets the bytes of the whole message. */
+  /** Sends part of a message of `length` bytes. The client receives the pieces joined into one message. */
   sendPiece(piece: Uint8Array, length: number): boolean {
     this.#lengths.set(piece, length);
     return this.send(piece as Res);
@@ -137,7 +140,7 @@ export class MemoryStream<Res, Req = never> extends MemoryCall implements Stream
     this.#deliver();
   }
 
-  // What the client does.
+  // The methods below act as the client.
 
   open(handler: BidiHandler<Req, Res>): this {
     this.#attempt(() => void (this.#listener = handler(this)));
@@ -149,13 +152,13 @@ export class MemoryStream<Res, Req = never> extends MemoryCall implements Stream
     this.#deliver();
   }
 
-  /** It sends no more. */
+  /** Ends the client's side of the stream. */
   close(): void {
     this.#unheard.push(() => this.#listener?.onEnd());
     this.#deliver();
   }
 
-  /** Takes all that waits. */
+  /** Consumes all waiting messages. */
   read(): void {
     if (this.unsent.length === 0) return;
     for (const message of this.unsent.splice(0)) this.#take(message);

@@ -1,4 +1,4 @@
-/** Certificates that are right, and those that a hostile caller may have. */
+/** Valid certificates for tests, and invalid ones that a server must reject. */
 import { X509Certificate, createPrivateKey, sign } from 'node:crypto';
 import { BitString } from 'asn1js';
 import { Certificate, Extension, GeneralName, GeneralNames } from 'pkijs';
@@ -14,10 +14,10 @@ const [DNS, URI] = [2, 6] as const;
 
 const ago = (days: number): Date => new Date(Date.now() - days * DAY_MS);
 
-/** Old enough for certificates that have expired. */
+/** Creates a certificate authority, backdated so that it can issue certificates that have already expired. */
 export const authorityOf = (cluster: string): Promise<Pair> => makeAuthority({ cluster, from: ago(30) });
 
-/** A certificate as members and people have them: `acceptor/1`, `client/app`. */
+/** Issues a valid certificate for a name such as `acceptor/1` or `client/app`. */
 export const rightPair = (authority: Pair, cluster: string, name: string): Promise<Pair> =>
   issue(authority, {
     cluster,
@@ -26,13 +26,13 @@ export const rightPair = (authority: Pair, cluster: string, name: string): Promi
   });
 
 interface Wrong {
-  /** `name`: whom it is to pass for. */
+  /** Creates the certificate. `name` is the identity that it claims. */
   readonly make: (authority: Pair, cluster: string, name: string) => Promise<Pair>;
-  /** What its owner, or the log of the role, hears of it. */
+  /** The expected reason for the rejection, in the caller's error or in the server's log. */
   readonly why: RegExp;
 }
 
-/** What is wrong with a certificate, in words that follow `a certificate …`. */
+/** The kinds of invalid certificates. Each key completes the phrase "a certificate …" in a test's name. */
 export const WRONG: Readonly<Record<string, Wrong>> = {
   'of another authority of the same name': {
     make: async (_, cluster, name) => rightPair(await authorityOf(cluster), cluster, name),
@@ -56,7 +56,7 @@ export const WRONG: Readonly<Record<string, Wrong>> = {
       const { certificate, key } = await makePair(contentOf(`spiffe://${cluster}/${name}`), signerOf(client));
       return { certificate: certificate + client.certificate, key };
     },
-    // Node has no name for this one.
+    // Node has no error code for this failure, and may report it as UNSPECIFIED.
     why: /UNSPECIFIED|INVALID_CA/,
   },
   'of another cluster': {
@@ -97,7 +97,7 @@ function signerOf({ certificate, key }: Pair) {
   return { certificate: new X509Certificate(certificate), key: createPrivateKey(key) };
 }
 
-/** A certificate of an authority with any names, also those that `synodctl cert` would refuse. */
+/** Issues a certificate with arbitrary subject alternative names, including ones that `synodctl cert` would refuse. */
 async function named(
   authority: Pair,
   names: readonly (readonly [type: typeof DNS | typeof URI, value: string])[],

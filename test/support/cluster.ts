@@ -1,4 +1,6 @@
-/** Clusters of real processes for these tests: the built roles, on free ports, in a folder of their own, gone afterwards. */
+/**
+ * Clusters of real processes for end-to-end tests. Each runs the built roles on free ports, in a temporary directory.
+ */
 import { spawn } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -23,16 +25,16 @@ export { eventually };
 export const ROOT = fileURLToPath(new URL('../../', import.meta.url));
 export const main = (role: Role | 'cli'): string => join(ROOT, 'dist', 'services', role, 'main.js');
 
-/** Many times as much of what is random or repeated, for a night. */
+/** A multiplier for the number of random or repeated cases, from SYNOD_SIM_FACTOR. Raise it for longer runs. */
 export const FACTOR = Math.max(1, Number(process.env['SYNOD_SIM_FACTOR'] ?? '1'));
 
-/** A new folder, and its removal. */
+/** Creates a temporary directory. Returns its path and a function that removes it. */
 export function scratch(): { readonly path: string; readonly remove: () => void } {
   const path = mkdtempSync(join(tmpdir(), 'synod-e2e-'));
   return { path, remove: () => rmSync(path, { recursive: true, force: true }) };
 }
 
-/** A cluster that a test may hurt, with the questions that tests ask it. */
+/** A running cluster, with helpers to kill and restart its members and to query their state. */
 export class Harness {
   readonly cluster: Cluster;
   readonly folder: string;
@@ -46,7 +48,7 @@ export class Harness {
     this.#remove = remove;
   }
 
-  /** Members do not come back by themselves unless `restart` says so. */
+  /** Starts a cluster. Members that exit are not restarted unless the `restart` option is set. */
   static async start(options: Partial<ClusterOptions> = {}): Promise<Harness> {
     const { path, remove } = scratch();
     const folder = join(path, 'data');
@@ -66,7 +68,7 @@ export class Harness {
     }
   }
 
-  /** What a test that failed leaves running is ended with the cluster. */
+  /** Registers a cleanup that runs when the cluster stops, so that a failed test leaves nothing running. */
   onStop(end: () => void): void {
     this.#onStop.push(end);
   }
@@ -74,14 +76,14 @@ export class Harness {
   async stop(): Promise<void> {
     for (const end of this.#onStop) end();
     for (const connection of this.#connections.values()) connection.close();
-    // One that is stopped hears nothing else.
+    // Resume any paused process first, because it would not react to SIGTERM.
     for (const { role, id } of this.cluster.members) this.cluster.kill(role, id, 'SIGCONT');
     await this.cluster.stop();
     this.#remove();
   }
 
   at(address: string): Connection {
-    // As a member, so that tests can say what members say.
+    // Connect with the cluster's secret, so that tests can call methods that are reserved for members.
     const { headers } = new MembershipSecret(this.cluster.secret).towards();
     const known = this.#connections.get(address) ?? connect(address, { fromStatus: errorReader(address), headers });
     this.#connections.set(address, known);
@@ -94,13 +96,13 @@ export class Harness {
     return found;
   }
 
-  /** Ends a member with a signal and waits for its end. */
+  /** Sends a signal to a member and waits until its process exits. */
   async end(role: Role, id: number, signal: NodeJS.Signals = 'SIGKILL'): Promise<void> {
     if (!this.cluster.kill(role, id, signal)) throw new Error(`${role} ${id} does not run`);
     await this.cluster.ended(role, id);
   }
 
-  /** Starts what does not run, so that a test that failed does not fail the next. */
+  /** Restarts all members that are down, so that one failed test does not fail the next. */
   async allBack(): Promise<void> {
     const { cluster } = this;
     const down = cluster.members.filter(({ role, id }) => cluster.pid(role, id) === undefined);
@@ -114,7 +116,9 @@ export class Harness {
     await this.cluster.ready([{ role, id }]);
   }
 
-  /** Starts an acceptor that does not run, and gives its reason once it waits as a standby. Then it is ended. */
+  /**
+   * Starts a stopped acceptor, waits until it reports being a standby, kills it, and returns the reason that it gave.
+   */
   async spareSays(id: number): Promise<string> {
     await this.cluster.restart('acceptor', id);
     const at = this.at(this.member('acceptor', id).grpc);
@@ -128,7 +132,7 @@ export class Harness {
     return why;
   }
 
-  /** The proposer that says it leads a log; undefined while nobody does. */
+  /** Returns the id of a proposer that reports leading the log, or undefined if none does. */
   async leader(log: string): Promise<number | undefined> {
     const said = await this.#leading(log);
     return said.find(({ leads }) => leads === true)?.id;
@@ -147,7 +151,7 @@ export class Harness {
     });
   }
 
-  /** What each proposer that runs says: whether it leads, or why it does not answer. */
+  /** Asks each running proposer whether it leads the log. If a call fails, `leads` is the error's message. */
   #leading(log: string): Promise<{ readonly id: number; readonly leads: boolean | string }[]> {
     const running = this.cluster.members.filter(
       ({ role, id }) => role === 'proposer' && this.cluster.pid(role, id) !== undefined,
@@ -165,12 +169,12 @@ export class Harness {
     );
   }
 
-  /** How long a member's log is, to read later what came after. */
+  /** Returns the current size of a member's log file, as an offset for `logLines`. */
   logLength(role: Role, id: number): number {
     return statSync(this.#logFile(role, id)).size;
   }
 
-  /** The lines of a member's log from a length on. */
+  /** Parses the JSON lines of a member's log file, starting at the byte offset `from`. */
   logLines(
     role: Role,
     id: number,
@@ -184,7 +188,7 @@ export class Harness {
       .map((line) => JSON.parse(line) as { level: string; msg: string });
   }
 
-  /** Runs a member in a process of its own until it ends, on its own addresses or on others. */
+  /** Runs a member outside the supervisor and waits until it exits. `at` overrides its addresses. */
   run(role: Role, id: number, at: Partial<Pick<Member, 'grpc' | 'http'>> = {}): Promise<Ended> {
     const { grpc, http, data } = { ...this.member(role, id), ...at };
     return runToEnd([
@@ -207,7 +211,7 @@ export interface Ended {
   readonly err: string;
 }
 
-/** Runs a Node program to its end; one that does not end within `msMax` is killed, and its code is null. */
+/** Runs a Node program and waits until it exits. After `msMax` the program is killed, and its exit code is null. */
 export function runToEnd(
   args: readonly string[],
   options: { readonly env?: NodeJS.ProcessEnv; readonly input?: string; readonly msMax?: number } = {},
@@ -229,7 +233,7 @@ export function runToEnd(
   });
 }
 
-/** `synodctl` on the cluster of a port base. It tries for as long as a busy machine may need, unless the arguments say how long. */
+/** Runs `synodctl` against the cluster at a port base, with a generous timeout unless `args` sets one. */
 export function synodctl(portBase: number, args: readonly string[], input?: string): Promise<Ended> {
   const env = { SYNOD_PORT_BASE: String(portBase) };
   const isBounded = args.includes('--timeout') || args[0] === 'journal';
@@ -237,14 +241,17 @@ export function synodctl(portBase: number, args: readonly string[], input?: stri
   return runToEnd(all, input === undefined ? { env } : { env, input });
 }
 
-/** Builds what is missing or stale, as `npm test` does before all tests; the processes of these tests run what was built. */
+/**
+ * Updates the build if it is missing or stale, as `npm test` does. The processes that these tests start run from the
+ * build.
+ */
 export async function built(): Promise<void> {
   const script = "const { prepare } = await import('./scripts/prepare.mjs'); await prepare();";
   const { code, out, err } = await runToEnd(['--input-type=module', '-e', script]);
   if (code !== 0) throw new Error(`the build failed:\n${out}${err}`);
 }
 
-/** A zombie has ended: in a container, process 1 may never reap it. */
+/** Whether a process is running. A zombie counts as exited, because in a container PID 1 may never reap it. */
 export function isAlive(pid: number): boolean {
   try {
     process.kill(pid, 0);

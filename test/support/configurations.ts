@@ -1,4 +1,4 @@
-/** Configurations and inheritances for tests of single machines. */
+/** Helpers for unit tests of reconfiguration: configurations, and the hand-over of votes from one to the next. */
 import { fromClosed, wholeRecord } from '../../shared/paxos/acceptor/inheritance.ts';
 import { firstConfiguration, successorOf } from '../../shared/membership/configuration.ts';
 import type { Configuration, ConfigurationMember } from '../../shared/membership/configuration.ts';
@@ -25,14 +25,14 @@ export function nextOf(present: Configuration, ids: number[]): Configuration {
   return successorOf(present, { members, quorum: 'majority', by: 'a test', change: 'others', atMs: 5 });
 }
 
-/** Closes the acceptor, and has it hand over the log. */
+/** Closes the acceptor's configuration, and returns the page of votes that it hands over to a successor. */
 export function closedPage(rig: AcceptorRig): Promised {
   rig.step({ kind: 'close' });
   rig.step({ kind: 'hand-over', from: 'heir', log: LOG, slot: 0 });
   return rig.reply as Promised;
 }
 
-/** What the acceptors at these positions leave. */
+/** Closes the acceptors at the positions `at`, and returns the records that a successor inherits from them. */
 export function leftBy(rigs: readonly AcceptorRig[], at: number[], quorum: QuorumSystem): readonly AcceptorRecord[] {
   return fromClosed(new Map(at.map((position) => [position, closedPage(rigs[position]!)])), quorum, 0, 1_000).records;
 }

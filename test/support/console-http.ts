@@ -1,4 +1,4 @@
-/** Requests to a console as a program makes them, with any headers. */
+/** An HTTP client for tests of the console. Unlike a browser, it can send any headers. */
 import { once } from 'node:events';
 import { request } from 'node:http';
 import type { IncomingHttpHeaders, IncomingMessage } from 'node:http';
@@ -19,7 +19,10 @@ export interface Answer {
   readonly error: Failure | undefined;
 }
 
-/** Resolves with the head of the answer. Below `api/`, it posts `{}` as JSON unless told otherwise. A token in `url` signs in. */
+/**
+ * Sends a request, and resolves once the response's headers arrive. For a path under `api/`, the default is to POST
+ * `{}` as JSON. A `#token=` in `url` is sent as a bearer token.
+ */
 export async function open(
   url: string,
   path: string,
@@ -43,7 +46,7 @@ export async function open(
   return ((await once(sent, 'response')) as [IncomingMessage])[0];
 }
 
-/** The whole answer. */
+/** Like `open`, but also reads the body and parses an error in it. */
 export async function send(url: string, path: string, sent: Sent = {}): Promise<Answer> {
   const response = await open(url, path, sent);
   const body = await text(response);

@@ -2,7 +2,10 @@ import { diagnose } from '../../shared/ops/diagnosis/diagnose.ts';
 import { POLICIES } from '../../shared/ops/diagnosis/findings.ts';
 import type { Member } from '../../shared/ops/member.ts';
 
-/** The first line of `synodctl status` as codes: the verdict, then what it names beside it, such as `unreachable a3`. */
+/**
+ * Returns the codes behind the first line of `synodctl status`: the verdict, then each finding shown with it, such as
+ * `unreachable a3`.
+ */
 export function codesOf(members: readonly Member[]): string[] {
   const { verdict, findings } = diagnose({ members });
   const named = findings

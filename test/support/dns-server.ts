@@ -1,4 +1,4 @@
-/** A DNS server on loopback that answers SRV, A and AAAA questions from a zone that a test changes as it goes. */
+/** A DNS server on loopback that answers SRV, A and AAAA queries from records that a test can change at any time. */
 import { createSocket } from 'node:dgram';
 import type { Socket } from 'node:dgram';
 import { isIPv6 } from 'node:net';
@@ -14,25 +14,28 @@ const NXDOMAIN = 3;
 const SERVFAIL = 2;
 
 export class DnsServer {
-  /** Services by their full name. An empty list is a name without such records. */
+  /** SRV records by full service name. An empty list means that the name exists but has no SRV records. */
   readonly services = new Map<string, readonly Srv[]>();
-  /** Addresses of hosts. */
+  /** IP addresses by host name. */
   readonly hosts = new Map<string, readonly string[]>();
-  /** `silent` answers nothing, `failing` says that it cannot answer. */
+  /** The injected fault: `silent` drops every query, and `failing` answers SERVFAIL. */
   mood: 'well' | 'silent' | 'failing' = 'well';
-  /** The same for single names, as for those that a server has to ask others about. */
+  /** Like `mood`, but for individual names, as when the upstream server for a name is down. */
   readonly moods = new Map<string, 'silent' | 'failing'>();
   /** Names that were asked for, in order. */
   readonly asked: string[] = [];
   /**
-   * Milliseconds for which an answer stays as it was first given, also that a name does not exist: as a cache before the real server
-   * does, such as CoreDNS and the caches of nodes.
+   * How long an answer is cached, including NXDOMAIN. This imitates a cache in front of the real server, such as
+   * CoreDNS or a node-local cache.
    */
   cacheMs = 0;
   readonly #cache = new Map<string, { readonly until: number; readonly found: Buffer[] | undefined }>();
   readonly #socket: Socket = createSocket('udp4');
 
-  /** On a free port of loopback, or where glibc can be told to ask: on port 53 of another address of it. */
+  /**
+   * Starts a server, by default on a free loopback port. glibc only queries port 53, so for glibc pass that port and
+   * another loopback address.
+   */
   static async start(host = '127.0.0.1', port = 0): Promise<DnsServer> {
     const server = new DnsServer();
     await new Promise<void>((resolve, reject) => server.#socket.once('error', reject).bind(port, host, resolve));
@@ -48,7 +51,10 @@ export class DnsServer {
     return { host: address, port };
   }
 
-  /** Members of a service, each a host of its own: `name-1` at `address`, and so on. */
+  /**
+   * Replaces a service's SRV records. `members` maps names to `ip:port`, and each name becomes a host in the service's
+   * domain.
+   */
   set(service: string, members: ReadonlyMap<string, string>): void {
     const domain = service.replace(/^_[^.]*\._tcp\./, '');
     const records: Srv[] = [];
@@ -82,7 +88,7 @@ export class DnsServer {
     const answers = code === 0 ? (found ?? []) : [];
     head.writeUInt16BE(answers.length, 6);
     const rows = answers.flatMap((data) => {
-      // Type, class and seconds to live, then the data; the name is that of the question, at offset 12.
+      // A record has a name, type, class, TTL and data. The name is a pointer to the question's name, at offset 12.
       const row = Buffer.alloc(12);
       row.writeUInt16BE(0xc00c, 0);
       row.writeUInt16BE(type, 2);
@@ -103,7 +109,7 @@ export class DnsServer {
     return found;
   }
 
-  /** Undefined where the name is not known at all. */
+  /** Returns the encoded records of a type, or undefined if the name does not exist. */
   #records(name: string, type: number): Buffer[] | undefined {
     const services = this.services.get(name);
     const addresses = this.hosts.get(name);
@@ -128,7 +134,7 @@ function bytesOfIp(ip: string): Buffer {
   return Buffer.from(all.flatMap((word) => [word >> 8, word & 255]));
 }
 
-/** The name of the question, in lower case: resolvers vary the case to be harder to fool. */
+/** Reads the queried name in lower case. Resolvers randomize the case as a defence against spoofing. */
 function readName(question: Buffer): { readonly name: string; readonly end: number } {
   const labels: string[] = [];
   let at = 12;

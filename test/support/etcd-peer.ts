@@ -1,4 +1,7 @@
-/** One side of a comparison, etcd or Synod: what it answers, with what must differ left out. */
+/**
+ * A client for one side of the differential test, etcd or Synod. It normalizes responses so that the sides can be
+ * compared.
+ */
 import { Metadata } from '@grpc/grpc-js';
 import type { Client, ClientDuplexStream, ServiceError } from '@grpc/grpc-js';
 import { LeaseService, WatchService } from '../../shared/wire/gen-store/etcd/rpc.ts';
@@ -12,10 +15,10 @@ import { grpcClient } from './grpc-client.ts';
 import { until } from './until.ts';
 import type { AnyMethod, Step } from './etcd-workload.ts';
 
-/** Members and clusters have other ids, and other terms. Time goes on. */
+/** Response fields that legitimately differ between two clusters, and are left out of the comparison. */
 const OWN: ReadonlySet<string> = new Set(['clusterId', 'memberId', 'raftTerm']);
 
-/** Plain data that two sides can be compared by. */
+/** Converts a response to plain data for comparison. */
 export function comparable(value: unknown): unknown {
   if (typeof value === 'bigint') return `${value}`;
   if (value instanceof Uint8Array) return Buffer.from(value).toString('latin1');
@@ -29,14 +32,14 @@ export function comparable(value: unknown): unknown {
 }
 
 export class Peer {
-  /** Of a user of the store. */
+  /** The authentication token to send with calls, if any. */
   token: string | undefined;
   readonly #client: Client;
   readonly #watch: ClientDuplexStream<WatchRequest, WatchResponse>;
   readonly #renewals: ClientDuplexStream<LeaseKeepAliveRequest, LeaseKeepAliveResponse>;
   readonly #renewed: LeaseKeepAliveResponse[] = [];
   readonly #heard: WatchResponse[] = [];
-  /** Watches that were created, and that nobody cancelled here. */
+  /** The ids of watches that were created and that this client has not cancelled. */
   readonly #open = new Set<bigint>();
 
   constructor(address: string) {
@@ -54,12 +57,12 @@ export class Peer {
   }): ClientDuplexStream<Req, Res> {
     const { path, requestSerialize, responseDeserialize } = method;
     const stream = this.#client.makeBidiStreamRequest(path, requestSerialize, responseDeserialize);
-    // A closed client ends its streams with an error.
+    // Ignore the error with which a stream ends when the client is closed.
     stream.on('error', () => undefined);
     return stream;
   }
 
-  /** The answer, or the status, of one step. */
+  /** Performs one step, and returns its response or its error status. */
   async do(step: Step): Promise<unknown> {
     switch (step.kind) {
       case 'call':
@@ -71,7 +74,7 @@ export class Peer {
         return comparable(this.#renewed.at(-1));
       }
       case 'watch': {
-        // Ids are given in the order in which watches are created.
+        // Wait for the watch to be created, because the server assigns ids in order of creation.
         const created = (): WatchResponse[] => this.#heard.filter((response) => response.created);
         const before = created().length;
         this.#watch.write({ requestUnion: { $case: 'createRequest', value: step.request } });
@@ -83,7 +86,7 @@ export class Peer {
       case 'cancel': {
         const { watchId } = step;
         this.#watch.write({ requestUnion: { $case: 'cancelRequest', value: { watchId } } });
-        // Nobody answers for a watch that there is not.
+        // The server does not respond to cancelling an unknown watch, so do not wait for it.
         if (!this.#open.delete(watchId)) return undefined;
         const ends = (): number => this.#heard.filter((each) => each.watchId === watchId && each.canceled).length;
         const before = ends();
@@ -97,7 +100,7 @@ export class Peer {
     return this.begin(method, request).answer;
   }
 
-  /** The same, with a way to give the call up. */
+  /** Like `call`, but also returns a function that cancels the call. */
   begin(method: AnyMethod, request: object): { readonly answer: Promise<unknown>; readonly cancel: () => void } {
     let cancel = (): void => undefined;
     const metadata = new Metadata();
@@ -120,7 +123,7 @@ export class Peer {
     return { answer, cancel };
   }
 
-  /** What each watch has had: its events in order, each with its revision, and how it ended. */
+  /** The history of each watch, by id: its creation, its events in order, and its cancellation. */
   get watched(): Map<string, unknown[]> {
     const all = new Map<string, unknown[]>();
     for (const { watchId, events, canceled, created, compactRevision, cancelReason } of this.#heard) {
@@ -133,7 +136,7 @@ export class Peer {
     return all;
   }
 
-  /** Whether any answer held a part of a revision, which the next one went on with. */
+  /** Whether the events of one revision were ever split across two watch responses. */
   get hasSplit(): boolean {
     const last = new Map<bigint, bigint | undefined>();
     return this.#heard.some(({ watchId, events }) => {

@@ -1,6 +1,6 @@
 /**
- * A state with all that a snapshot must carry. Each file in test/etcd/files is what `etcdctl snapshot save` wrote for a
- * new etcd of that version after `fillSample`, packed with gzip.
+ * Sample data that covers everything a snapshot must preserve. Each file in test/etcd/files is the gzipped output of
+ * `etcdctl snapshot save` for a fresh etcd of that version after `fillSample`.
  */
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -22,14 +22,17 @@ export function sampleFile(version: string): Buffer {
   return gunzipSync(readFileSync(join(FILES, `${version}.db.gz`)));
 }
 
-/** `login`: NAME:PASSWORD, or empty for nobody. */
+/** Calls `use` with a client of the store. `login` is NAME:PASSWORD, or empty for an anonymous client. */
 export function asUser<T>(address: string, login: string, use: (client: StoreClient) => Promise<T>): Promise<T> {
   const [name = '', password = ''] = login.split(':');
   const user = login === '' ? undefined : { name, password };
   return withStore({ addresses: [address], tls: undefined, user, timeoutMs: 120_000, mayBeEtcd: true }, use);
 }
 
-/** It switches login on, for root:top and ann:secret, who may read below `k/`. */
+/**
+ * Writes the sample data and enables authentication. The logins are root:top and ann:secret; ann may read the prefix
+ * `k/`.
+ */
 export function fillSample(address: string): Promise<void> {
   return asUser(address, '', async (client) => {
     const request = (key: string, value: string, lease = 0n): rpc.PutRequest =>
@@ -89,7 +92,7 @@ export function stateAt(address: string, login = 'root:top'): Promise<unknown> {
   });
 }
 
-/** Those of these logins that can read a key of the sample. */
+/** Returns the logins that are able to read a key of the sample. */
 export async function readersAt(address: string, ...logins: string[]): Promise<string[]> {
   const able: string[] = [];
   for (const login of logins)

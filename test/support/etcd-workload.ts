@@ -1,4 +1,7 @@
-/** Random calls of etcd's API from a seed: odd arguments first, over few keys, so that they meet. */
+/**
+ * Generates random calls to etcd's API from a seed. It favours unusual arguments, and uses few keys so that calls
+ * interact.
+ */
 import { Prng } from './prng.ts';
 import { utf8 } from './store.ts';
 import type {
@@ -16,7 +19,7 @@ import type {
 } from '../../shared/wire/gen-store/etcd/rpc.ts';
 import { KVService, LeaseRevokeRequest, LeaseService } from '../../shared/wire/gen-store/etcd/rpc.ts';
 
-/** A method with one request and one answer, its types forgotten. */
+/** Any unary gRPC method, with its message types erased. */
 export interface AnyMethod {
   readonly path: string;
   readonly requestSerialize: (request: never) => Buffer;
@@ -29,7 +32,9 @@ export type Step =
   | { readonly kind: 'watch'; readonly request: WatchCreateRequest }
   | { readonly kind: 'cancel'; readonly watchId: bigint };
 
-/** Around the length at which a key no longer fits into one row, and far above it. */
+/**
+ * Builds a long key. LONG_KEYS has keys around the length that no longer fits in one database row, and far above it.
+ */
 const long = (bytes: number, end = ''): string => 'c'.repeat(bytes) + end;
 const LONG_KEYS = [long(1_899), long(1_900), long(1_900, 'a'), long(9_000, 'd')];
 const KEYS = ['a', 'a/b', 'b', 'b\0', 'c', 'd/1', 'd/2', 'ü', '\u{10000}', '\uffff', 'z'];
@@ -39,7 +44,7 @@ const SOME_BIG = 2n ** 60n + 1n;
 
 export class Workload {
   readonly #prng: Prng;
-  /** Roughly where the store is, so that revisions near it are asked for. */
+  /** The store's approximate current revision. Generated requests use revisions close to it. */
   revision = 1;
   #watches = 0;
 
@@ -66,7 +71,7 @@ export class Workload {
   }
 
   #key(): Uint8Array {
-    // None at all, now and then.
+    // Occasionally use an empty key.
     if (this.#prng.chance(0.02)) return new Uint8Array(0);
     return utf8(this.#prng.pick(this.#prng.chance(0.2) ? LONG_KEYS : KEYS));
   }
@@ -138,7 +143,7 @@ export class Workload {
     if (kind < 70) return { request: { $case: 'requestRange', value: this.#range() } };
     if (kind < 85 || depth === 0) {
       const value = this.#delete();
-      // etcd does not see that a delete without an end meets the puts beside it (etcd#22445).
+      // Avoid open-ended deletes in a transaction: etcd fails to detect that they overlap its puts (etcd#22445).
       const rangeEnd = value.rangeEnd[0] === 0 ? new Uint8Array(0) : value.rangeEnd;
       return { request: { $case: 'requestDeleteRange', value: { ...value, rangeEnd } } };
     }
@@ -171,7 +176,7 @@ export class Workload {
   }
 
   #grant(): LeaseGrantRequest {
-    // Long, so that none ends by itself.
+    // Use long TTLs, so that no lease expires during the test.
     return { ID: this.#lease(), TTL: this.#prng.chance(0.1) ? 9_000_000_001n : 3_600n };
   }
 

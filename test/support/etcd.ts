@@ -1,4 +1,6 @@
-/** A real etcd of three members, of the version in go/go.mod, and its command line. */
+/**
+ * Builds etcd and its tools, in the version pinned by test/etcd/go/go.mod, and runs a real cluster of three members.
+ */
 import { spawn } from 'node:child_process';
 import type { ChildProcess } from 'node:child_process';
 import { join } from 'node:path';
@@ -10,10 +12,10 @@ import type { Tools } from './tools.ts';
 
 const SOURCE = join(import.meta.dirname, '../etcd/go');
 const HEALTHY_MS_MAX = 120_000;
-/** For one answer about health. A member that is stopped gives none. */
+/** The timeout of one health check. A paused member never responds. */
 const ANSWER_MS_MAX = 10_000;
 
-/** Whether etcd can be built here. */
+/** Reports whether the tools needed to build etcd are installed. */
 export function etcdTools(): Tools {
   return tools('go');
 }
@@ -23,7 +25,7 @@ export interface Programs {
   readonly etcdctl: string;
 }
 
-/** Builds both in a folder. `source`: the folder with go.mod. */
+/** Builds etcd and etcdctl into a directory. `source` is the directory with the go.mod. */
 export function buildEtcd(folder: string, source = SOURCE): Programs {
   return {
     etcd: buildServer(folder, source),
@@ -52,10 +54,10 @@ function build(name: string, path: string, source: string): string {
 }
 
 export class Etcd {
-  /** Where clients reach the members: `127.0.0.1:2379`. */
+  /** The members' client addresses, such as `127.0.0.1:2379`. */
   readonly addresses: readonly string[];
   readonly #members: ChildProcess[];
-  /** Where they say whether they are healthy, without TLS. */
+  /** The base URLs of the members' health endpoints, which never use TLS. */
   readonly #pages: readonly string[];
 
   private constructor(addresses: readonly string[], members: ChildProcess[], pages: readonly string[]) {
@@ -65,9 +67,9 @@ export class Etcd {
   }
 
   /**
-   * Starts three members with empty folders in `folder`, on six free ports. `syncs`: whether what is acknowledged is on their disks; without that
-   * they answer the same, and sooner. `tls`: the files of every member, for clients and peers; that takes nine ports.
-   * If it throws, no member runs.
+   * Starts three members with empty data directories, on six free ports, or nine with TLS. If `syncs` is false, the
+   * members skip fsync, which only makes them faster. `tls` has the files that all members use, for both clients and
+   * peers. If the start fails, all members are stopped.
    */
   static async start(
     program: string,
@@ -85,7 +87,7 @@ export class Etcd {
       const clients = ['--listen-client-urls', url(id), '--advertise-client-urls', url(id)];
       const peers = ['--listen-peer-urls', url(3 + id), '--initial-advertise-peer-urls', url(3 + id)];
       const rest = ['--initial-cluster', all, '--log-level', 'fatal', ...(syncs ? [] : ['--unsafe-no-fsync'])];
-      // Where one port with TLS serves both gRPC and pages, etcd answers gRPC with a slower server.
+      // Serve HTTP on a separate port: if one TLS port serves both gRPC and HTTP, etcd uses a slower gRPC server.
       const secured = tls === undefined ? [] : [...tlsFlags(tls), `--listen-client-http-urls=${pages[id]}`];
       return spawn(program, [...own, ...clients, ...peers, ...rest, ...secured, ...flags], { stdio: 'ignore' });
     });
@@ -103,7 +105,7 @@ export class Etcd {
     return etcd;
   }
 
-  /** Of the first member. */
+  /** The client address of the first member. */
   get address(): string {
     return this.addresses[0] ?? '';
   }

@@ -1,4 +1,4 @@
-/** What tests of docs/examples need: to install them as their READMEs say, and processes that run them. */
+/** Helpers that install the programs in docs/examples as their READMEs describe, and run them. */
 import { spawn } from 'node:child_process';
 import type { ChildProcess } from 'node:child_process';
 import { cpSync, mkdtempSync, rmSync } from 'node:fs';
@@ -12,8 +12,8 @@ import type { Tools } from './tools.ts';
 export const EXAMPLES = join(ROOT, 'docs', 'examples');
 
 /**
- * The tests of one language. Where its tools are missing they are skipped, and a line says what to install; but in CI they run
- * and fail.
+ * Like `describe`, for tests that need a language's tools. If the tools are missing, the tests are skipped with a line
+ * that names what to install. In CI they are never skipped.
  */
 export function describeWith({ missing }: Tools, name: string, body: () => void): void {
   if (missing === undefined || process.env['CI'] !== undefined) return describe(name, body);
@@ -21,7 +21,7 @@ export function describeWith({ missing }: Tools, name: string, body: () => void)
   describe.skip(`${name} (skipped: ${missing})`, body);
 }
 
-/** Compiles a copy of the client in Go in a folder, and returns the program. */
+/** Copies the Go example into a directory, compiles it, and returns the executable's path. */
 export function compileGo(folder: string): string {
   const source = join(EXAMPLES, 'go');
   for (const file of ['client.go', 'main.go', 'go.mod', 'go.sum']) cpSync(join(source, file), join(folder, file));
@@ -32,7 +32,7 @@ export function compileGo(folder: string): string {
   return join(folder, 'synod-go-client');
 }
 
-/** Makes a virtual environment in a folder, with the requirements of a program in Python. Returns its Python. */
+/** Creates a virtual environment and installs the requirements.txt in `source`. Returns the interpreter's path. */
 export function installPython(folder: string, source = join(EXAMPLES, 'python')): string {
   const python = join(folder, 'bin', 'python3');
   runOrThrow('python3', ['-m', 'venv', folder], { cwd: ROOT });
@@ -40,7 +40,7 @@ export function installPython(folder: string, source = join(EXAMPLES, 'python'))
   return python;
 }
 
-/** The Python examples, with their packages and the code of the protocol in a folder of its own. */
+/** Runs the Python examples, with their dependencies and generated protobuf code in a temporary directory. */
 export class Python {
   readonly command: string;
   readonly env: NodeJS.ProcessEnv;
@@ -58,14 +58,14 @@ export class Python {
     return join(EXAMPLES, 'python', name);
   }
 
-  /** Starts a script; `lines` are those of its standard output, `said` what came on standard error. */
+  /** Starts a script. In the result, `lines` is its stdout and `said` returns its stderr. */
   start(name: string, args: readonly string[], env: NodeJS.ProcessEnv = {}): Started {
     const child = spawn(this.command, [this.script(name), ...args], { env: { ...this.env, ...env } });
     this.#running.add(child);
     return started(child, () => this.#running.delete(child));
   }
 
-  /** Ends what still runs, and removes the folder. */
+  /** Kills any scripts that still run, and removes the temporary directory. */
   remove(): void {
     for (const child of this.#running) child.kill('SIGKILL');
     rmSync(this.#folder, { recursive: true, force: true });

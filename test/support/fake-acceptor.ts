@@ -1,4 +1,7 @@
-/** An acceptor for tests of learners: the real machine behind a real gRPC server, over a journal in memory, with faults to plant. */
+/**
+ * A fake acceptor for tests of learners. It runs the real acceptor state machine behind a real gRPC server, with an
+ * in-memory journal and injectable faults.
+ */
 import { JournalSpace } from '../../services/acceptor/space.ts';
 import { logsResponse } from '../../services/acceptor/grpc/status.ts';
 import { Acceptor } from '../../shared/paxos/acceptor/acceptor.ts';
@@ -41,20 +44,20 @@ export const BALLOT: Ballot = { round: 1, proposer: 1, incarnation: '00000000000
 
 export class FakeAcceptor {
   readonly id: number;
-  /** Live votes are not published: they are lost on the way. */
+  /** If true, new votes are not sent to learners, as if the network lost them. */
   losesVotes = false;
-  /** Questions for the end of a log are not answered. */
+  /** If true, queries for the end of a log get no response. */
   losesQuestions = false;
-  /** Start and draw of the next welcome. */
+  /** The `start` and `draw` fields to send in the next welcome message. */
   start = 1;
   draw = 1;
-  /** What learners said they hold, by disk and log. */
+  /** How far each learner has reported storing each log, by the learner's disk id and then by log. */
   readonly held = new Map<string, Map<string, Held>>();
-  /** Questions that came. */
+  /** The number of queries for the end of a log received. */
   questions = 0;
-  /** Logs that were asked for again. */
+  /** The number of requests to fetch past votes received. */
   fetches = 0;
-  /** Answers Forget. */
+  /** The handler of the Forget method. */
   onForget: ((request: ForgetRequest) => ForgetResponse) | undefined;
   #members: ClusterMembers | undefined;
   readonly #machine: Acceptor;
@@ -63,7 +66,10 @@ export class FakeAcceptor {
   readonly #floors = new Map<string, number>();
   #server: RunningServer | undefined;
   #names = 0;
-  /** What it welcomes learners with. It checks none of theirs. */
+  /**
+   * The acceptors' disk ids, sent to learners in the welcome message. The fake does not check the roster that a learner
+   * sends.
+   */
   roster: Disks = new Map([[1, '1'.repeat(32)]]);
 
   constructor(id: number) {
@@ -79,7 +85,7 @@ export class FakeAcceptor {
     return this.#followers.size;
   }
 
-  /** Where its live votes go with their values. */
+  /** The number of learners that receive new votes together with their values. */
   get valueFollowers(): number {
     return [...this.#followers.values()].filter((f) => f.values).length;
   }
@@ -105,19 +111,19 @@ export class FakeAcceptor {
     this.#step({ kind: 'proposer', from: 'test', owner, message });
   }
 
-  /** Sends a heartbeat to its learners: 0 says that none of theirs comes. */
+  /** Sends a heartbeat to all connected learners. The value 0 reports that their heartbeats are not arriving. */
   pulse(value: number): void {
     for (const to of this.#followers.values()) to.write(encodePulse(value));
   }
 
-  /** Shows its learners the next list of members, which has these learners without addresses. */
+  /** Sends all connected learners a new member list that contains the learners `ids`, without addresses. */
   listLearners(ids: readonly number[]): void {
     const add = ids.map((id) => ({ role: 'learner', id, address: '', zone: '', isPinned: false }) as const);
     this.#members = { ...applyChange(NO_MEMBERS, { add }), number: (this.#members?.number ?? 0) + 1 };
     for (const to of this.#followers.values()) to.write(encodeFollowWelcome(undefined, this.#members));
   }
 
-  /** Drops all votes below a slot, as after a trim: learners are told the floor, and fetch nothing below it. */
+  /** Acts as if all votes below a slot were trimmed: learners receive this floor and cannot fetch anything below it. */
   floorFor(log: string, floor: number): void {
     this.#floors.set(log, floor);
   }
@@ -164,7 +170,7 @@ export class FakeAcceptor {
     to.write(encodeToLearner([sent], this.#records.length - 1));
   }
 
-  /** True while a fetch is answered, whose votes come as they were asked for. */
+  /** True while a fetch is being answered. Its votes include values if the fetch asked for them. */
   #fetching = false;
 
   #service(): ServedService {

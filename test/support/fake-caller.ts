@@ -1,4 +1,7 @@
-/** A caller without a network and without a clock: what it sends is read at once, and the time is what the test says. */
+/**
+ * A fake HTTP/2 client for tests of the server. The server reads its bytes synchronously, and the test controls the
+ * time.
+ */
 import type { Socket } from 'node:net';
 import { Duplex } from 'node:stream';
 import type { Route } from '../../shared/rpc/server/call.ts';
@@ -16,10 +19,10 @@ import { DEFAULT_TIMING } from '../../shared/base/timing.ts';
 import { ManualClock } from './manual-clock.ts';
 import { silentLog } from './silent-log.ts';
 
-/** Everything that is ready has run then. */
+/** Waits for one turn of the event loop, so that pending callbacks run. */
 export const turn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 
-/** What the connections of a server share, with those that are open. */
+/** The state that a server's connections share, extended to record open connections and refusals. */
 export interface FakeHub extends Hub {
   readonly open: Set<Connection>;
   /** Why connections and calls were refused. */
@@ -31,7 +34,7 @@ export function makeHub(
   limits: Partial<ServerLimits> = {},
   memoryBytes = 2 ** 30,
 ): FakeHub {
-  // Its clock stands still, so it does all work at once.
+  // The scheduler's clock never advances, so its time slice never ends and all work runs at once.
   const scheduler = new Scheduler({ now: () => 0, nextTick: () => undefined });
   const memory = memoryOf(memoryBytes, silentLog, new ManualClock());
   const open = new Set<Connection>();
@@ -59,19 +62,19 @@ export function makeHub(
 
 let ports = 0;
 
-/** As much of a socket as the server uses. */
+/** Implements only the parts of a socket that the server uses. */
 class FakeSocket extends Duplex {
   readonly remoteAddress = '192.0.2.1';
   readonly remotePort = ++ports;
   bytesRead = 0;
-  /** Whether the caller takes what is sent to it. */
+  /** Whether the client reads what the server writes. If false, writes queue up. */
   isTaking = true;
-  /** What it took, and nobody read yet. */
+  /** The bytes that the client has received and the test has not yet parsed. */
   readonly taken: Buffer[] = [];
   #takenBytes = 0;
   #waiting: (() => void) | undefined;
 
-  /** As with a real socket: also what the caller has not taken yet. */
+  /** Like a real socket's count, this includes bytes that are still queued. */
   get bytesWritten(): number {
     return this.#takenBytes + this.writableLength;
   }
@@ -82,22 +85,22 @@ class FakeSocket extends Duplex {
     this.#waiting = () => {
       this.#waiting = undefined;
       this.#takenBytes += chunk.length;
-      // The server uses its buffers again.
-      // Not from Node's pool: a few bytes would keep 64 KiB of it, which tests of memory would blame on the server.
+      // Copy the chunk, because the server reuses its buffers. Avoid Node's buffer pool: a few bytes would pin 64 KiB
+      // of it, which memory tests would blame on the server.
       this.taken.push(Buffer.from(new Uint8Array(chunk).buffer));
       done();
     };
     if (this.isTaking) this.#waiting();
   }
 
-  /** Takes one write of those that wait. */
+  /** Completes one queued write. */
   takeOne(): void {
     this.#waiting?.();
   }
 }
 
 export class FakeCaller {
-  /** Not later than what the connection takes for its beginning; whole, so that what is added to it stays exact. */
+  /** A time no later than the connection's own start time. It is rounded down so that adding to it is exact. */
   readonly #began = Math.floor(performance.now());
   readonly socket = new FakeSocket();
   readonly #frames: Received[] = [];
@@ -109,7 +112,7 @@ export class FakeCaller {
     hub.open.add(this.connection);
   }
 
-  /** Begins as every client does. */
+  /** Creates a client that has sent the HTTP/2 preface and its SETTINGS frame. */
   static greeted(hub: FakeHub, identity?: string): FakeCaller {
     const caller = new FakeCaller(hub, identity);
     caller.send(PREFACE, frame(FRAME.settings, 0, 0));
@@ -122,12 +125,12 @@ export class FakeCaller {
     this.socket.emit('data', bytes);
   }
 
-  /** The server looks at the connection, so many milliseconds after its beginning at most. */
+  /** Runs the connection's periodic checks as if at most `ms` had passed since it opened. */
   tick(ms: number): void {
     this.connection.tick(this.#began + ms);
   }
 
-  /** Everything that came so far. */
+  /** All frames received so far. */
   get frames(): readonly Received[] {
     const { frames, rest } = splitFrames(Buffer.concat([this.#rest, ...this.socket.taken.splice(0)]));
     this.#frames.push(...frames);

@@ -1,6 +1,6 @@
 /**
- * A role that does nothing but what a supervisor sees of one: it listens on its HTTP port, is ready after a moment, notes what
- * happened to it in FAKE_JOURNAL, and ends as it is told to.
+ * A stand-in for a role's process, for tests of the supervisor. It listens on its HTTP port, becomes ready after a
+ * moment, and appends what happens to it to the file FAKE_JOURNAL. FAKE_ variables make it fail in various ways.
  */
 import { appendFileSync, mkdirSync } from 'node:fs';
 import { createServer } from 'node:http';

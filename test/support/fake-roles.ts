@@ -1,4 +1,7 @@
-/** A proposer and a learner that keep one log in memory, served over real gRPC on free ports; faults are planted one by one. */
+/**
+ * A fake proposer and learner for tests of the client. They share one in-memory log, serve real gRPC on free ports, and
+ * have injectable faults.
+ */
 import { Metadata, Server, ServerCredentials, status as Status } from '@grpc/grpc-js';
 import type { ServerDuplexStream, ServerUnaryCall, ServerWritableStream, sendUnaryData } from '@grpc/grpc-js';
 import { ANY_SESSION } from '../../shared/client/leader-search.ts';
@@ -40,29 +43,29 @@ import type {
 export const BALLOT = { round: 3, proposer: 1, incarnation: Buffer.alloc(8, 0xab), kind: 2 } as const;
 export const BALLOT_TEXT = '3.p1.abababab';
 
-/** What all fake members share: the log, and which id took effect at which slot. */
+/** The state that all fake members share: the log's values, and the slot at which each proposal took effect. */
 export class FakeLog {
   readonly values: Uint8Array[] = [];
-  /** Slots below it are dropped. */
+  /** The first slot that is still available. Earlier slots count as trimmed. */
   first = 0;
-  /** Of all entries: 3 a proposal, 2 the opening of a session. */
+  /** The kind reported for every entry: 3 is a proposal, and 2 opens a session. */
   kind: 2 | 3 = 3;
   readonly #slots = new Map<string, number>();
-  /** False plants the fault that ids are not looked at. */
+  /** Set to false to inject a bug: a retried proposal is applied again. */
   deduplicates = true;
   window = 1_024;
   sessions = 0;
-  /** Sessions that are not open any more: what comes in one is refused. */
+  /** Expired sessions. Proposals in these sessions are refused. */
   readonly expired = new Set<number>();
-  /** How that is refused on a stream: FAILED_PRECONDITION. */
+  /** The gRPC status with which a stream refuses a proposal. 9 is FAILED_PRECONDITION. */
   refusalCode = 9;
-  /** All sessions expire when a stream breaks. */
+  /** If true, all sessions expire when a stream breaks. */
   expireOnBreak = false;
-  /** What comes on a stream is refused, whatever its session. */
+  /** If true, every proposal on a stream is refused, regardless of its session. */
   refusesStreams = false;
-  /** The first refusal on a stream names so many proposals, and ends `refusesStreams`. */
+  /** If set, the first refusal on a stream covers this many proposals and turns `refusesStreams` off. */
   refusedOnce: number | undefined;
-  /** By client: opening a session again gives the one that is open. */
+  /** The open session of each client. A client that opens a session again gets the same one. */
   readonly #open = new Map<string, number>();
 
   open(client: Uint8Array): number {
@@ -97,7 +100,7 @@ export interface Fault {
   readonly outcome: Outcome;
   readonly reason?: Reason;
   readonly message?: string;
-  /** The value is chosen all the same. */
+  /** If true, the value is chosen even though the call fails. */
   readonly afterwards?: boolean;
   readonly leader?: string;
 }
@@ -110,25 +113,30 @@ export interface Fake {
 export interface FakeProposer extends Fake {
   readonly requests: ProposeRequest[];
   readonly streamed: ProposeStreamRequest[];
-  /** How often it was asked who leads. Such streams are not in `streamed`. */
+  /** The number of streams that only asked for the leader. These are not recorded in `streamed`. */
   questions: number;
-  /** Whether it names the leader then. Default false: all fakes say that they lead, and a busy machine must not move a client. */
+  /**
+   * Whether the fake answers a query for the leader. Default false: every fake claims to lead, so on a busy machine an
+   * answer could make the client switch proposers.
+   */
   answersQuestions: boolean;
-  /** The next requests fail with these, one after the other. */
+  /** A queue of faults. Each request fails with the next one, until the queue is empty. */
   readonly faults: Fault[];
-  /** Calls to these logs always fail with their fault. */
+  /** Faults by log name. Every call for such a log fails. */
   readonly faultsOfLogs: Map<string, Fault>;
-  /** Answers are held back while set. */
+  /** While true, the fake does not respond. */
   silent: boolean;
-  /** host:port of the proposer that it names as the leader; empty: itself. */
+  /** The host:port that the fake reports for the leader. Empty means the fake itself. */
   leaderAddress: string;
-  /** The number of that one. */
+  /** The proposer id that the fake reports for the leader. */
   leader: number;
-  /** The stream breaks when so many proposals have come on it, without an answer to the last message. */
+  /** Break a stream once it has received this many proposals, without responding to the last message. */
   breakStreamAfter: number;
-  /** While set, openings of sessions wait here. Calling one answers it. */
+  /**
+   * While this is set, each request to open a session adds a function here and waits. Calling the function responds.
+   */
   heldOpenings: (() => void)[] | undefined;
-  /** Calls with progress that came while it was silent. Calling one reports progress and ends it. */
+  /** Calls that asked for progress while `silent` was set. Calling an entry reports progress and ends that call. */
   readonly heldProgress: (() => void)[];
   /** Ends the open streams with this status. */
   breakStreams(fault: Fault): void;
@@ -201,7 +209,7 @@ export async function fakeProposer(log: FakeLog, leader = 1): Promise<FakePropos
         }
         const { log: name, client, session, sequence, payload } = request;
         const slot = log.apply(client, session, sequence, payload);
-        // A kind that only a later version knows is among them.
+        // Include a kind of progress that only a future version would know.
         const later = { sequence: 0, kind: 9 as never, member: 0, ballot: undefined, slot: undefined };
         stream.write({ progress: [...told(0), later], answer: undefined });
         const answer = { log: name, slot, ballot: BALLOT, leader, payload: Buffer.alloc(0), own: true };
@@ -290,18 +298,27 @@ export async function fakeProposer(log: FakeLog, leader = 1): Promise<FakePropos
 }
 
 export interface FakeLearner extends Fake {
-  /** Subscriptions end with UNAVAILABLE after so many entries. */
+  /** Subscriptions fail with UNAVAILABLE after this many entries. */
   breakAfter: number;
-  /** So many subscriptions are accepted, and then break before any entry, as when their connection is closed: without an outcome. */
+  /**
+   * The number of subscriptions that are accepted and then fail before any entry, without an outcome, as if the
+   * connection had closed.
+   */
   silentBreaks: number;
-  /** Named in the headers of subscriptions, which are refused if they are for another one. Empty: a learner that names none. */
+  /**
+   * The cluster id sent in a subscription's headers. Subscriptions for another cluster are refused. If empty, no id is
+   * sent.
+   */
   cluster: string;
   readonly subscribed: SubscribeRequest[];
   readonly reads: ReadRequest[];
   readonly forgets: ForgetLearnerRequest[];
-  /** Acceptors that a forget does not reach. */
+  /** The acceptors that a request to forget a learner reports as not reached. */
   readonly missing: number[];
-  /** While set, calls to forget a learner end at once as they do when their time is over: DEADLINE_EXCEEDED, without an outcome. */
+  /**
+   * While true, requests to forget a learner fail at once as if they had timed out: DEADLINE_EXCEEDED, without an
+   * outcome.
+   */
   timesOut: boolean;
 }
 
@@ -397,7 +414,7 @@ export async function fakeLearner(log: FakeLog): Promise<FakeLearner> {
   return fake;
 }
 
-/** Acceptor 1 promised and accepted each proposal that asks for it. */
+/** For each proposal that asks for progress, reports that acceptor 1 has promised and accepted it. */
 function progressOf({ proposals }: ProposeStreamRequest): Progress[] {
   return proposals.flatMap(({ firstSequence, payloads, progress }) =>
     progress ? payloads.flatMap((_, at) => told(firstSequence + at)) : [],
@@ -414,7 +431,7 @@ function told(sequence: number): Progress[] {
   }));
 }
 
-/** An acceptor that says only this of its journal. */
+/** Starts a fake acceptor that only reports its status, with the given state of its journal. */
 export async function fakeAcceptor(
   keptBecause: string,
   room: { readonly bytes: number; readonly hasRoom: boolean } = { bytes: 1, hasRoom: true },
@@ -472,7 +489,10 @@ function bind(server: Server): Promise<string> {
 
 let deadAddresses = 0;
 
-/** An address at which nobody listens, and not the one before. No server that asks for any free port is given such a low one. */
+/**
+ * Returns an address with no listener, different from the previous one. The port is too low to be assigned to a server
+ * that asks for a free port.
+ */
 export function deadAddress(): string {
   return `127.0.0.1:${2 + (deadAddresses++ % 5)}`;
 }
@@ -481,7 +501,7 @@ function shown(client: Uint8Array): Buffer {
   return Buffer.from(idOfClient(client), 'hex');
 }
 
-/** The limits of a call that may be repeated, for `callMember`. */
+/** Returns the limits for `callMember` of a call that is safe to retry. */
 export function limitsOf(leftMs: number, attemptMs: number) {
   const deadline = { leftMs, signal: undefined, text: `${leftMs} ms (timeoutMs)` };
   return { deadline, attemptMs, failFast: false, effect: 'repeatable' } as const;

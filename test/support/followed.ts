@@ -1,4 +1,7 @@
-/** A learner's data in memory, and followers that keep a backup of it in a folder, one round at a time. */
+/**
+ * A fixture for tests of backups: an in-memory learner replica, and backup followers that the test runs one round at a
+ * time.
+ */
 import { createHash } from 'node:crypto';
 import { majority } from '../../shared/paxos/quorum/quorum.ts';
 import { PutRequest } from '../../shared/wire/gen-store/etcd/rpc.ts';
@@ -36,7 +39,7 @@ export const BEGIN = Date.parse('2027-01-05T09:00:00Z');
 const BALLOT = { round: 1, proposer: 1, incarnation: '0123456789abcdef', kind: CLASSIC } as const;
 const CLIENT = 'c'.repeat(32);
 
-/** The states of a replica's logs, for tests that have no whole learner. */
+/** Creates the per-log state of a replica, for tests that do not run a whole learner. */
 export function followedLogs(
   replica: Replica,
   onStopChanged: (log: FollowedLog) => void = () => undefined,
@@ -44,11 +47,11 @@ export function followedLogs(
   return new FollowedLogs(replica, new PaxosLearner(majority(3), 0), silentLog, onStopChanged);
 }
 
-/** All learners share one replica, and each shows only the logs of its group. */
+/** A fake learner. All of them share one replica, but each serves only the logs placed in its group. */
 export interface FollowedLearner {
   readonly group: string;
   isDown?: boolean;
-  /** What it goes by while it has not heard of the present placements. */
+  /** Outdated placements that this learner uses, as if it had not yet received the current ones. */
   oldPlacements?: readonly Placement[] | undefined;
 }
 
@@ -59,7 +62,7 @@ export class Followed {
   cluster = 'followed';
   learners: FollowedLearner[] = [{ group: DEFAULT_GROUP }];
   placements: readonly Placement[] = [];
-  /** Called before each copy is begun. */
+  /** Called before a learner starts to send a copy of a log. */
   onCopy: (log: string, isWhole: boolean) => void = () => undefined;
   readonly #clock = new ManualClock();
   readonly #source: CopySource;
@@ -85,7 +88,7 @@ export class Followed {
     return this.store.storeRevision(STORE);
   }
 
-  /** Has these values chosen, as one batch. */
+  /** Appends the payloads to the log, as if they had been chosen in one batch. */
   append(log: string, ...payloads: readonly (string | Uint8Array)[]): void {
     const first = this.store.progress(log)?.next ?? 0;
     const entries = first === 0 ? [encodeEntry({ kind: 'open-session', client: CLIENT })] : [];
@@ -108,7 +111,7 @@ export class Followed {
     this.append(log, commandOf(command));
   }
 
-  /** One command with a put for each key. */
+  /** Applies one command with a put for each key. */
   put(...keys: readonly string[]): void {
     this.command({ requests: keys.map((key) => putOf(key)) });
   }
@@ -121,7 +124,7 @@ export class Followed {
     );
   }
 
-  /** So many rounds, a second apart. Each waits for the snapshot that it begins. */
+  /** Runs `count` rounds, one simulated second apart. Each round waits for any snapshot that it starts. */
   async rounds(follower: Follower, count = 1): Promise<void> {
     for (let round = 0; round < count; round++) {
       this.now += 1_000;

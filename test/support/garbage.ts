@@ -1,7 +1,7 @@
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 
-/** Collects all garbage now. The target of a WeakRef stays until the turn ends in which it was last used. */
+/** Forces a garbage collection. A WeakRef's target survives until the end of the event loop turn that last used it. */
 export function collectGarbage(): void {
   setFlagsFromString('--expose-gc');
   (runInNewContext('gc') as () => void)();

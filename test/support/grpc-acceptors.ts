@@ -1,4 +1,4 @@
-/** Acceptors in one process, over real gRPC on loopback, with disks in memory or real folders. */
+/** Runs acceptors in the test's process, over real gRPC on loopback, with in-memory disks or real directories. */
 import { initialise } from '../../services/acceptor/reconfiguration/founding.ts';
 import { acceptorSettings } from '../../services/acceptor/config.ts';
 import type { AcceptorConfig } from '../../services/acceptor/config.ts';
@@ -42,7 +42,10 @@ export const CLUSTER = 'test';
 export const INCARNATION = '00000000000000a1';
 export const LEARNER_DISK = 'ab'.repeat(16);
 const KIB = 1024;
-/** For a ping and for a call. Acceptors run in the process of the test, which a busy machine may hold up for long. */
+/**
+ * The timeout for pings and calls. It is long because a busy machine may stall the test's process, and the acceptors
+ * with it.
+ */
 const BUSY_MS = 300_000;
 
 export const cleanups: (() => void | Promise<void>)[] = [];
@@ -71,11 +74,13 @@ export interface Started {
   readonly disk: Disk;
   readonly refusals: string[];
   readonly deaths: string[];
-  /** What was logged as a warning or worse. */
+  /** The messages logged at level warning or above. */
   readonly logged: string[];
 }
 
-/** Starts an acceptor; alone in its configuration, unless `config` says otherwise, so that it speaks at once. */
+/**
+ * Starts an acceptor. By default it is the only member of its configuration, so it can vote without waiting for others.
+ */
 export async function start(
   config: AcceptorConfig = configOf(),
   disk: Disk = new MemoryDisk(),
@@ -99,7 +104,10 @@ export async function start(
   return started;
 }
 
-/** Makes a cluster of these acceptors, unless they are one. Resolves when they speak, or wait for their learners. */
+/**
+ * Initializes a cluster of these acceptors, unless they already form one. Resolves when they can vote, or are waiting
+ * only for their learners.
+ */
 export async function create(all: readonly Started[], cluster = CLUSTER): Promise<void> {
   const acceptors = all.map(({ acceptor }) => acceptor);
   if (!acceptors.every(({ configurations }) => initialise(configurations).hasRoster))
@@ -163,7 +171,7 @@ export function callAccept(
 export interface TestSession {
   readonly welcomes: Welcome[];
   readonly received: FromAcceptor[];
-  /** Frames that messages came in. */
+  /** The received messages, grouped by the frame in which they arrived. */
   readonly frames: FromAcceptor[][];
   readonly errors: SynodError[];
   send(...messages: ToAcceptor[]): void;
@@ -196,21 +204,21 @@ export function openSession(connection: Connection, header = proposer()): TestSe
 export interface TestFollower {
   readonly welcomes: Welcome[];
   readonly received: ToLearnerOrTip[];
-  /** The later configurations that it was told. */
+  /** The newer configurations that the acceptor has sent. */
   readonly configurations: Configuration[];
-  /** The position of every frame with messages. */
+  /** The journal position of each received frame that contained messages. */
   readonly positions: number[];
-  /** What a learner would keep of the last frame with a position. */
+  /** What a real learner would store from the last frame with a position, and send when it reconnects. */
   remembered: FollowHello['remembered'];
   readonly errors: SynodError[];
   send(...messages: FromLearner[]): void;
-  /** Stops and goes on reading: a learner that is busy. */
+  /** Stops reading until `resume`, as a busy learner would. */
   pause(): void;
   resume(): void;
   stop(): void;
 }
 
-/** `id`: of the learner. */
+/** Opens a Follow stream to an acceptor, acting as learner `id`. */
 export function follow(connection: Connection, change: Partial<FollowHello> = {}, id = 1): TestFollower {
   const stream = connection.bidi(raw(Service.follow));
   const follower: TestFollower = {

@@ -1,10 +1,11 @@
-/** A client of grpc-js that shares nothing with those of earlier tests. */
+/** A grpc-js client that shares no connection with the clients of earlier tests. */
 import { Client, credentials } from '@grpc/grpc-js';
 import type { ChannelCredentials, ChannelOptions } from '@grpc/grpc-js';
 
 /**
- * grpc-js shares connections by address, and a client that is closed in the turn of its first call goes on connecting for ever. If the
- * system gives that port to the server of a later test, a client that shared the connection would fail without trying.
+ * Creates a client with its own connection pool. By default grpc-js shares connections by address, and a client closed
+ * in the same turn as its first call keeps reconnecting forever. If a later test's server got that port, a client
+ * sharing the broken connection would fail without trying.
  */
 export function grpcClient(
   address: string,

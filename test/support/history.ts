@@ -1,15 +1,15 @@
 /**
- * Judges a run from outside: what clients were told, against what every learner shows. It knows nothing of ballots, leaders or
- * faults; whatever was killed or cut off meanwhile, these sentences must hold.
+ * A black-box checker that compares the results clients received with the logs that the learners hold. It knows nothing
+ * of ballots or leaders. Its properties must hold whatever faults occurred during the run.
  */
 import type { Outcome } from '../../shared/base/errors.ts';
 
-/** What a client was told about its proposal. */
+/** The result that a client received for its proposal. */
 export type Told =
   | { readonly kind: 'chosen'; readonly slot: number }
   | { readonly kind: 'failed'; readonly outcome: Outcome; readonly message: string };
 
-/** One proposal as its client saw it. Values of different proposals differ. */
+/** One proposal as its client saw it. Every proposal has a unique value. */
 export interface Operation {
   readonly value: string;
   /** Milliseconds on one clock for the whole history. */
@@ -23,7 +23,7 @@ export interface Learned {
   readonly slot: number;
   readonly kind: string;
   readonly effect: string;
-  /** Who proposed it: client, session and number. */
+  /** The proposal's identity: client, session and sequence number. */
   readonly id: string;
   readonly value: string;
 }
@@ -39,7 +39,7 @@ export interface History {
   readonly logs: readonly LearnedLog[];
 }
 
-/** Every sentence that the history breaks; empty when it is in order. */
+/** Returns a description of each violation in the history, or an empty list if there is none. */
 export function faultsOf({ operations, logs }: History): string[] {
   return [
     ...(logs.length === 0 ? ['no learner was read'] : []),
@@ -56,7 +56,7 @@ function gaps({ learner, entries }: LearnedLog): string[] {
   return at === -1 ? [] : [`learner ${learner} shows slot ${(entries[at] as Learned).slot} where slot ${at} belongs`];
 }
 
-/** R11: all learners show the same, slot by slot. */
+/** R11: all learners have the same entry in each slot. */
 function disagreements(one: LearnedLog, other: LearnedLog): string[] {
   const names = `learners ${one.learner} and ${other.learner}`;
   const faults =
@@ -74,7 +74,10 @@ function isSame(a: Learned, b: Learned): boolean {
   return a.slot === b.slot && a.kind === b.kind && a.effect === b.effect && a.id === b.id && a.value === b.value;
 }
 
-/** R12: what was acknowledged has its one effect where the answer says; what failed with outcome none has none; nothing has two. */
+/**
+ * R12: an acknowledged proposal takes effect at the reported slot, one that failed with outcome `none` never takes
+ * effect, and no proposal takes effect twice.
+ */
 function effects(operations: readonly Operation[], { learner, entries }: LearnedLog): string[] {
   const faults: string[] = [];
   const slotsOf = new Map<string, number[]>(operations.map(({ value }) => [value, []]));
@@ -96,7 +99,7 @@ function effects(operations: readonly Operation[], { learner, entries }: Learned
   return faults;
 }
 
-/** What began after another was acknowledged comes behind it: the order of a log never contradicts real time. */
+/** Checks real-time order: a proposal that began after another was acknowledged must have a later slot. */
 function disorder(operations: readonly Operation[]): string[] {
   const chosen = operations.flatMap((each) => (each.told.kind === 'chosen' ? [{ ...each, slot: each.told.slot }] : []));
   const ended = [...chosen].sort((a, b) => a.endedMs - b.endedMs);

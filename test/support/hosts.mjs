@@ -1,6 +1,6 @@
 /**
- * Given to a role's process with --import: names are looked up in the JSON file of SYNOD_TEST_HOSTS, `{"name": "ip"}`, which is
- * read each time. It stands in for the system's resolver, which tests cannot change; all else is the process that ships.
+ * Preloaded into a role's process with --import, to replace the system's resolver, which tests cannot change. Each
+ * lookup reads the JSON file named by SYNOD_TEST_HOSTS, `{"name": "ip"}`. The rest of the process is unmodified.
  */
 import dns from 'node:dns';
 import { readFileSync } from 'node:fs';

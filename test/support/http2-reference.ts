@@ -1,6 +1,6 @@
 /**
- * Slow, plain readers of what a caller sends, written from RFC 7541 and RFC 9113, to compare those of the server with. They share no code
- * with them, only the numbers and tables of the standards.
+ * Simple, slow reference parsers for HTTP/2, written from RFC 7541 and RFC 9113. Tests compare the server's parsers
+ * with them. The two share only the standards' constants and tables.
  */
 import { CODE, FLAG, FRAME, PREFACE } from '../../shared/rpc/server/frames.ts';
 import type { ErrorCode } from '../../shared/rpc/server/frames.ts';
@@ -8,7 +8,7 @@ import { HUFFMAN_BITS, STATIC_FIELDS } from '../../shared/rpc/server/tables.ts';
 
 export type Pair = readonly [name: string, value: string];
 
-/** The connection must end, with this code. */
+/** Thrown for input on which the server must close the connection with this error code. */
 export class Refused extends Error {
   readonly code: ErrorCode;
 
@@ -20,13 +20,13 @@ export class Refused extends Error {
 
 // ── header blocks (RFC 7541) ─────────────────────────────────────────────────────────────────────────────────────────────
 
-/** The fields that can be named by number (section 2.3). */
+/** The static and dynamic tables of header fields, which a block refers to by index (section 2.3). */
 export class Table {
-  /** The newest first. */
+  /** The dynamic table, newest entry first. */
   readonly kept: Pair[] = [];
   #bytesMax = 4_096;
 
-  /** All fields, in the order of their numbers, which begin with 1. */
+  /** All fields in index order. Indexes begin at 1. */
   get all(): readonly Pair[] {
     return [...STATIC_FIELDS, ...this.kept];
   }
@@ -71,12 +71,12 @@ function decodeHuffman(bytes: Uint8Array): string {
     text += String.fromCharCode(byte);
     read = '';
   }
-  // What is left is padding: fewer than eight bits, all of them ones.
+  // The remaining bits must be padding: fewer than eight, and all ones.
   if (!/^1{0,7}$/.test(read)) throw new Refused(CODE.compression);
   return text;
 }
 
-/** Reads the header blocks of one connection. Throws `Refused` for what is none. */
+/** Decodes the header blocks of one connection. Throws `Refused` for an invalid block. */
 export class ReferenceDecoder {
   readonly table = new Table();
   #rest: number[] = [];
@@ -106,7 +106,7 @@ export class ReferenceDecoder {
     return byte;
   }
 
-  /** Section 5.1. No number here needs more than four bytes after the first, and more may be refused. */
+  /** Decodes an integer (section 5.1). Refuses more than four continuation bytes, as the standard permits. */
   #integer(prefixBits: number): number {
     const most = 2 ** prefixBits - 1;
     let value = this.#byte() % 2 ** prefixBits;
@@ -144,7 +144,10 @@ const OF_HTTP1 = ['connection', 'transfer-encoding', 'upgrade', 'keep-alive', 'p
 const PSEUDO = [':method', ':scheme', ':path', ':authority'];
 const UNITS_MS: Readonly<Record<string, number>> = { H: 3_600_000, M: 60_000, S: 1_000, m: 1, u: 1e-3, n: 1e-6 };
 
-/** What the fields of a request say (RFC 9113, section 8). The server does not look at `:authority`, and takes an empty value for none. */
+/**
+ * Interprets a request's header fields (RFC 9113, section 8). Like the server, it ignores `:authority` and treats an
+ * empty value as absent.
+ */
 export function requestOf(fields: readonly Pair[]) {
   const isWrong = ([name, value]: Pair, i: number): boolean => {
     const before = fields.slice(0, i);
@@ -183,11 +186,11 @@ export interface ReadFrame {
   readonly type: number;
   readonly flags: number;
   readonly stream: number;
-  /** Hex digits. Of a header block without padding and priority. */
+  /** The payload in hex. For a header block, padding and priority are removed. */
   readonly payload: string;
 }
 
-/** The complete frames of a connection. Throws `Refused` where the first one is wrong. */
+/** Yields the complete frames in a connection's bytes. Throws `Refused` at the first invalid frame. */
 export function* framesOf(connection: Buffer): Generator<ReadFrame> {
   const begin = connection.subarray(0, PREFACE.length);
   if (!begin.equals(PREFACE.subarray(0, begin.length))) throw new Refused(CODE.protocol);
@@ -203,7 +206,7 @@ export function* framesOf(connection: Buffer): Generator<ReadFrame> {
     if (block !== undefined || type === FRAME.continuation) {
       if (type !== FRAME.continuation || block?.stream !== stream) throw new Refused(CODE.protocol);
       block.pieces.push(payload);
-      // Limits of this server.
+      // These limits are the server's own, not the standard's.
       if (block.pieces.length > 16 || Buffer.concat(block.pieces).length > 65_536) throw new Refused(CODE.calm);
     } else if (type === FRAME.headers) block = { flags, stream, pieces: [fragmentOf(flags, payload)] };
     else yield { type, flags, stream, payload: payload.toString('hex') };
@@ -214,7 +217,7 @@ export function* framesOf(connection: Buffer): Generator<ReadFrame> {
   }
 }
 
-/** The header fields in the payload of a HEADERS frame (section 6.2). */
+/** Strips padding and priority from the payload of a HEADERS frame (section 6.2). */
 function fragmentOf(flags: number, payload: Buffer): Buffer {
   let content = payload;
   if ((flags & FLAG.padded) !== 0) {

@@ -1,4 +1,6 @@
-/** What callers send, made at random from a seed: header blocks in every form, whole connections, and damage. */
+/**
+ * Generates HTTP/2 client traffic from a seed: header blocks in every encoding, whole connections, and corrupted bytes.
+ */
 import { FLAG, FRAME, PREFACE } from '../../shared/rpc/server/frames.ts';
 import { framed } from '../../shared/rpc/server/output.ts';
 import type { Prng } from './prng.ts';
@@ -11,7 +13,7 @@ export const randomBytes = (prng: Prng, length: number): Buffer =>
 
 const NAMES = ['accept', 'user-agent', 'te', 'a', 'b', 'x-some-name', 'grpc-trace-bin', 'grpc-timeout'];
 
-/** A field that any request may have. Values come again, so that both sides can name them by number. */
+/** Returns a random valid header field. Values often repeat, so that the dynamic table gets used. */
 function randomField(prng: Prng, valueBytesMax: number): Pair {
   const name = prng.pick(NAMES);
   if (name === 'te') return [name, 'trailers'];
@@ -19,7 +21,7 @@ function randomField(prng: Prng, valueBytesMax: number): Pair {
   if (prng.chance(0.5)) return [name, prng.pick(['', '0', 'some value', 'grpc-node/1'])];
   const length = prng.below(prng.chance(0.1) ? valueBytesMax : 20);
   const value = Buffer.alloc(length, randomBytes(prng, 13)).toString('latin1');
-  // Any characters but those that end lines.
+  // A value may contain any character except NUL, CR and LF.
   return [name, value.replaceAll(/[\0\r\n]/g, '~')];
 }
 
@@ -32,7 +34,7 @@ export const randomRequest = (prng: Prng, path: string, valueBytesMax: number): 
   ...Array.from({ length: prng.below(8) }, () => randomField(prng, valueBytesMax)),
 ];
 
-/** An integer (RFC 7541, section 5.1). `pattern`: the bits before it. */
+/** Encodes an integer (RFC 7541, section 5.1). `pattern` has the first byte's bits above the prefix. */
 function integer(prefixBits: number, pattern: number, value: number): Buffer {
   const most = 2 ** prefixBits - 1;
   if (value < most) return Buffer.from([pattern + value]);
@@ -42,10 +44,10 @@ function integer(prefixBits: number, pattern: number, value: number): Buffer {
   return Buffer.from([...bytes, rest]);
 }
 
-/** A field of the table, by its number. */
+/** Encodes a field as an index into the table. */
 export const named = (index: number): Buffer => integer(7, 0x80, index);
 
-/** Writes the header blocks of one connection, each field in one of the forms that the standard allows. */
+/** Encodes the header blocks of one connection, choosing a random valid representation for each field. */
 export class RandomEncoder {
   readonly table = new Table();
   readonly #prng: Prng;
@@ -66,7 +68,7 @@ export class RandomEncoder {
     const same = all.flatMap((each, i) => (each[0] === name ? [i + 1] : []));
     const equal = same.filter((index) => all[index - 1]?.[1] === value);
     if (equal.length > 0 && this.#prng.chance(0.7)) return named(this.#prng.pick(equal));
-    // Kept in the table, not kept, and never to be kept by anybody.
+    // The three literal forms: with indexing, without indexing, and never indexed.
     const [prefixBits, pattern] = this.#prng.pick([[6, 0x40] as const, [4, 0] as const, [4, 0x10] as const]);
     const index = same.length > 0 && this.#prng.chance(0.8) ? this.#prng.pick(same) : 0;
     if (pattern === 0x40) this.table.add(field);
@@ -85,7 +87,7 @@ export class RandomEncoder {
   }
 }
 
-/** What a call gets: the data of its answer, and the gRPC status. */
+/** The response to a call: its data and its gRPC status. */
 export interface Answer {
   readonly data: string;
   readonly status: string;
@@ -96,23 +98,23 @@ interface OpenCall {
   rest: Buffer;
 }
 
-/** A connection with several calls whose frames mingle, and everything else that a correct caller may send. */
+/** The bytes of a valid client connection: several calls with interleaved frames, mixed with control frames. */
 export class Conversation {
   readonly #prng: Prng;
   readonly #encoder: RandomEncoder;
   readonly #frames: Buffer[] = [];
   readonly #open: OpenCall[] = [];
   #lastStream = -1;
-  /** By stream. What belongs to the connection itself, the answers to pings, has number 0. */
+  /** The expected responses by stream id. Stream 0 holds the responses to pings. */
   readonly answers = new Map<number, Answer>();
   readonly bytes: Buffer;
 
-  /** `unary` and `streams` are methods that answer each message with the same one. */
+  /** `unary` and `streams` are the paths of methods that echo each message. */
   constructor(prng: Prng, unary: readonly string[], streams: readonly string[]) {
     this.#prng = prng;
     this.#encoder = new RandomEncoder(prng);
     this.answers.set(0, { data: '', status: '' });
-    // Windows that no answer here fills.
+    // Open the flow-control windows so wide that no response fills them.
     this.#frames.push(PREFACE, frame(FRAME.settings, 0, 0, Buffer.from([0, 4, 0x40, 0, 0, 0])));
     this.#frames.push(frame(FRAME.window, 0, 0, uint32(2 ** 30)));
     for (let left = 1 + prng.below(6); left > 0 || this.#open.length > 0;) {
@@ -138,7 +140,7 @@ export class Conversation {
     this.answers.set(stream, { data: isThere ? rest.toString('latin1') : '', status: isThere ? '0' : '12' });
   }
 
-  /** A header block in one frame or in several, with or without padding and priority. */
+  /** Adds a header block, randomly split into frames and randomly given padding and priority. */
   #headers(stream: number, endFlag: number, fields: readonly Pair[]): void {
     const prng = this.#prng;
     const priority = prng.chance(0.3) ? randomBytes(prng, 5) : Buffer.alloc(0);
@@ -162,7 +164,7 @@ export class Conversation {
     else this.#frames.push(frame(type, flags | FLAG.padded, stream, payload));
   }
 
-  /** Sends some more of a call, or its end. */
+  /** Adds the next DATA frame of a call, which may end the request. */
   #continue(call: OpenCall): void {
     const prng = this.#prng;
     const length = prng.below(Math.min(call.rest.length, 16_000) + 1);
@@ -170,13 +172,13 @@ export class Conversation {
     call.rest = call.rest.subarray(data.length);
     const hasEnded = call.rest.length === 0 && prng.chance(0.7);
     if (hasEnded) this.#open.splice(this.#open.indexOf(call), 1);
-    // The end may also come with trailers.
+    // Sometimes end the request with trailers instead of a flag on the DATA frame.
     const isTrailer = hasEnded && prng.chance(0.2);
     this.#padded(FRAME.data, hasEnded && !isTrailer ? FLAG.endStream : 0, call.stream, data);
     if (isTrailer) this.#headers(call.stream, FLAG.endStream, [['x-trailer', 'a']]);
   }
 
-  /** A frame that belongs to no call, or changes nothing. */
+  /** Adds a frame that affects no call's result, such as PING, SETTINGS or an unknown type. */
   #aside(): void {
     const prng = this.#prng;
     const ping = randomBytes(prng, 8);
@@ -195,7 +197,7 @@ export class Conversation {
   }
 }
 
-/** The same bytes with one mistake or several. */
+/** Returns a copy of the bytes with one or more random corruptions. */
 export function damaged(prng: Prng, bytes: Buffer): Buffer {
   let out = bytes;
   do {
@@ -215,7 +217,7 @@ export function damaged(prng: Prng, bytes: Buffer): Buffer {
   return out;
 }
 
-/** Cuts bytes at random places: many close together, and some far apart. */
+/** Splits bytes into chunks of random sizes, from one byte to 20,000. */
 export function cut(prng: Prng, bytes: Buffer): Buffer[] {
   const chunks: Buffer[] = [];
   for (let rest = bytes; rest.length > 0;) {

@@ -1,4 +1,4 @@
-/** Runs `synodctl` in this process, on a cluster directory that each test gets anew. */
+/** Runs `synodctl` in this process, with a fresh cluster directory for each test. */
 import { X509Certificate } from 'node:crypto';
 import { mkdtempSync, readFileSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';

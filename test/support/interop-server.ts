@@ -1,4 +1,6 @@
-/** The service that the official interop tests of gRPC call, served by our own server. What each method does: interop.proto. */
+/**
+ * Implements the service of gRPC's official interop tests on Synod's own server. interop.proto describes each method.
+ */
 import { join } from 'node:path';
 import type { TlsOptions } from 'node:tls';
 import type { ServiceDefinition } from '@grpc/grpc-js';
@@ -10,7 +12,7 @@ import type { Listener } from '../../shared/wire/calls.ts';
 
 export const PROTO = join(import.meta.dirname, '../interop/interop.proto');
 
-/** What a caller sends under these names comes back: the first with the headers, the second with the status. */
+/** Metadata under these names is echoed: the first in the response's headers, and the second in its trailers. */
 const ECHO_INITIAL = 'x-grpc-test-echo-initial';
 const ECHO_TRAILING = 'x-grpc-test-echo-trailing-bin';
 
@@ -42,7 +44,7 @@ const SERVICE = loadSync(PROTO, { defaults: true })['grpc.testing.TestService'] 
 
 export class InteropServer {
   port = 0;
-  /** Connections that the server refused or ended, and why. */
+  /** The reason for each connection that the server refused or closed. */
   readonly refusals: string[] = [];
   emptyCalls = 0;
   /** Streams that have not ended. */
@@ -91,7 +93,7 @@ export class InteropServer {
     return server;
   }
 
-  /** Cuts off what still runs. */
+  /** Stops the server at once, aborting any open calls. */
   close(): Promise<void> {
     return this.#server.close(0);
   }
@@ -149,7 +151,7 @@ function answerEach(request: OutputRequest, call: ServedCall, encode: Encode): v
 
 const payloadOf = (size: number): Payload => ({ body: Buffer.alloc(size) });
 
-/** Sends back what is to come with the headers; returns what is to come with the status. */
+/** Echoes the initial metadata in the response's headers, and returns the metadata to echo in the trailers. */
 function echo(call: ServedCall): Fields {
   const copy = (name: string): Fields =>
     call.headers.metadata.filter((field) => field.name === name).map(({ value }) => [name, value]);

@@ -1,4 +1,6 @@
-/** What these tests share: a server for each transport, and programs that are built from pinned modules. */
+/**
+ * Helpers for the interop tests: a server for each transport, and builds of third-party clients from pinned versions.
+ */
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -11,10 +13,10 @@ import { runOrThrow } from './run-or-throw.ts';
 export const TRANSPORTS = ['plain text', 'TLS'] as const;
 export type Transport = (typeof TRANSPORTS)[number];
 
-/** The servers that the tests of a file call, and a folder for what these make. */
+/** The servers that one test file calls, and a temporary directory for its files. */
 export class Servers {
   folder = '';
-  /** The file with the certificate that callers are to trust. */
+  /** The path of the CA certificate that clients should trust. */
   authority = '';
   readonly #servers = new Map<Transport, InteropServer>();
 
@@ -43,7 +45,7 @@ export class Servers {
   }
 }
 
-/** Makes an authority in a folder, and a certificate of it for this machine. */
+/** Creates a certificate authority in a directory, and issues a certificate for localhost. */
 function makeCertificates(folder: string): { readonly authority: string; readonly tls: TlsOptions } {
   const make = (name: string, args: readonly string[]) => {
     const [cert, key] = [join(folder, `${name}.pem`), join(folder, `${name}.key`)] as const;
@@ -63,7 +65,8 @@ function makeCertificates(folder: string): { readonly authority: string; readonl
 /** Builds a Maven project in a folder. Returns the command that runs its class `main`. */
 export function buildJava(source: string, folder: string, main: string): readonly [string, ...string[]] {
   runOrThrow('mvn', ['-B', '-q', '-f', source, `-Dout=${folder}`, 'process-classes']);
-  // Netty and Protocol Buffers use both, of which Java would warn on standard error.
+  // Netty and Protocol Buffers use native access and sun.misc.Unsafe. Without these flags, Java prints warnings to
+  // stderr.
   const allowed = ['--enable-native-access=ALL-UNNAMED', '--sun-misc-unsafe-memory-access=allow'];
   return ['java', ...allowed, '-cp', `${join(folder, 'classes')}:${join(folder, 'dependency', '*')}`, main];
 }

@@ -1,4 +1,4 @@
-/** What the parts of a learner need of their process, for tests without sockets. */
+/** Fake dependencies for unit tests of a learner's components, which use no sockets. */
 import type { LearnerNodePorts } from '../../services/learner/node.ts';
 import type { Resources } from '../../services/learner/serve/calls.ts';
 import { memoryOf } from '../../shared/base/budget.ts';
@@ -23,18 +23,18 @@ export function withoutProposers(): Pick<LearnerNodePorts, 'timing' | 'scheduler
   };
 }
 
-/** The `logs` of a node whose commands end as `execute` says. */
+/** Returns a fake `logs` for a learner node, in which every log passes its commands to `execute`. */
 export function logsThat(execute: (command: Uint8Array) => Promise<unknown>): object {
   return { of: () => ({ execute }) };
 }
 
-/** A scheduler whose ticks come by `soon`, and in whose eyes every piece of work takes so long. */
+/** Creates a scheduler that runs its ticks through `soon`. Its clock advances by `msPerLook` each time it is read. */
 export function schedulerOn(soon: (callback: () => void) => void, msPerLook = 10): Scheduler {
   let now = 0;
   return new Scheduler({ now: () => (now += msPerLook), nextTick: soon });
 }
 
-/** Each tick has time for one piece of work. */
+/** Creates a learner's resources, with a scheduler that has time for one piece of work in each tick. */
 export function resourcesOn(clock: Clock = new ManualClock()): Resources & { wallMs: () => number } {
   const memory = memoryOf(256 * 1024 * 1024, silentLog, clock);
   return {

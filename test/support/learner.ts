@@ -1,4 +1,6 @@
-/** Learners and fake acceptors for tests: real gRPC in one process, free ports, folders that are removed at the end. */
+/**
+ * Runs real learners with fake acceptors in the test's process, over real gRPC on free ports, in a temporary directory.
+ */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -18,7 +20,7 @@ import { silentLog } from './silent-log.ts';
 import { NO_TLS } from './no-tls.ts';
 import { SECRET } from './secret.ts';
 
-/** All members run in the process of the test, which a busy machine may hold up for long. */
+/** A long timeout, because a busy machine may stall the test's process, in which all members run. */
 const BUSY_MS = 300_000;
 
 export const CLIENT = 'c1'.repeat(16);
@@ -28,7 +30,7 @@ export const command = (session: number, sequence: number, text: string, acknowl
   encodeEntry({ kind: 'command', client: CLIENT, session, sequence, acknowledged, payload: Buffer.from(text) });
 export const noOp = (): Uint8Array => encodeEntry({ kind: 'no-op' });
 
-/** What callers may use, by default. */
+/** The default limits on connections and calls. */
 const CALLERS = {
   'connections.max': SERVER_LIMITS.connectionsMax,
   'connection.calls.max': SERVER_LIMITS.callsPerConnectionMax,
@@ -39,13 +41,13 @@ export class LearnerCluster {
   readonly folder = mkdtempSync(join(tmpdir(), 'synod-learner-'));
   readonly refusals: string[] = [];
   readonly fatals: string[] = [];
-  /** For the learners that are started next; default: real time. */
+  /** The clock for learners started from here on. Default: the real clock. */
   clock: Clock | undefined;
   #ports: number[] = [];
   readonly #learners = new Map<number, RunningLearner>();
   readonly #connections: Connection[] = [];
 
-  /** Three acceptors that listen, and the ports of `learners` learners that do not run yet. */
+  /** Starts three acceptors, and reserves ports for `learners` learners without starting them. */
   static async start(learners = 1): Promise<LearnerCluster> {
     const cluster = new LearnerCluster();
     const ports = await freePorts(3 + 1 + learners);
@@ -86,7 +88,7 @@ export class LearnerCluster {
     return connection;
   }
 
-  /** All acceptors vote for the entries. */
+  /** Makes `voters` (by default all acceptors) vote for the entries. */
   vote(log: string, first: number, entries: readonly Uint8Array[], voters = this.acceptors): void {
     for (const acceptor of voters) acceptor.vote(log, first, entries);
   }
@@ -118,7 +120,7 @@ export class LearnerCluster {
       secret: SECRET,
       ...NO_TLS,
       acceptors: new Map(this.acceptors.map((a) => [a.id, a.address])),
-      // Nobody listens there.
+      // No proposer listens at this address.
       proposers: new Map([[1, `127.0.0.1:${String(this.#ports[0])}`]]),
       learners: new Map(learners),
       data: join(this.folder, `learner-${id}`),

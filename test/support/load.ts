@@ -1,4 +1,4 @@
-/** Clients that propose and remember what they were told; and the reading of all learners at the end. */
+/** Generates a load of proposals and records each result, then checks the results against the logs of all learners. */
 import { ClientError, connect } from '../../shared/client/index.ts';
 import type { ProposeStream, SynodClient } from '../../shared/client/index.ts';
 import type { Cluster } from '../../services/local/cluster.ts';
@@ -9,21 +9,26 @@ import { eventually } from './cluster.ts';
 import { faultsOf } from './history.ts';
 import type { History, Learned, LearnedLog, Operation, Told } from './history.ts';
 
-/** Clients, lanes of each that propose one after the other, and lanes that share one stream. */
+/**
+ * The number of clients, of lanes per client, and of lanes that share one stream. A lane makes one proposal at a time.
+ */
 const CLIENTS = 2;
 const LANES = 2;
 const STREAM_LANES = 2;
-/** Longer than any fault here lasts: within it a client tries again, with the same number. */
+/**
+ * The timeout of a proposal, longer than any injected fault. Until then the client retries with the same sequence
+ * number.
+ */
 const TIMEOUT_MS = 45_000;
-/** A lane rests so long after each answer. Without it they take the processor from what they wait for. */
+/** A lane's pause after each response. Without it, the clients would starve the cluster of processor time. */
 const REST_MS = 10;
-/** One proposal in so many is looked for at a learner as soon as it is acknowledged. */
+/** One in this many proposals is read back from a learner as soon as it is acknowledged. */
 const READ_EVERY = 16;
 
 export class Load {
   readonly log: string;
   readonly operations: Operation[] = [];
-  /** What a linearizable read did not show although it had been acknowledged before (R13). */
+  /** R13: acknowledged proposals that a later linearizable read failed to return. */
   readonly staleReads: string[] = [];
   readonly #clients: SynodClient[];
   readonly #lanes: Promise<void>[];
@@ -61,7 +66,7 @@ export class Load {
     return this.#acknowledged;
   }
 
-  /** Waits until so many more proposals were acknowledged. */
+  /** Waits until `by` more proposals have been acknowledged. */
   async grows(by: number): Promise<void> {
     const goal = this.#acknowledged + by;
     await eventually(`${by} more proposals are acknowledged`, () => {
@@ -70,7 +75,7 @@ export class Load {
     });
   }
 
-  /** Ends the lanes, each after its present proposal. */
+  /** Lets each lane finish its current proposal, then closes the clients. */
   async stop(): Promise<void> {
     this.#stopping = true;
     await Promise.all(this.#lanes).finally(() => {
@@ -92,7 +97,7 @@ export class Load {
         stream ??= client.proposeStream(this.log, { inFlightMax: 16, timeoutMs: TIMEOUT_MS });
         const mine = stream;
         const { told } = await this.#one((bytes) => mine.propose(bytes));
-        // A stream that ended is replaced once.
+        // Several lanes may see the same stream fail. Only the first closes it, so that it is replaced once.
         if (told.kind === 'failed' && stream === mine) {
           mine.close();
           stream = undefined;
@@ -128,7 +133,7 @@ export class Load {
           `slot ${slot} was acknowledged with ${value}; a later read showed ${shown.join() || 'nothing'}`,
         );
     } catch (error) {
-      // A read that found nobody in time says nothing about what was chosen.
+      // A read that fails, for example by timing out, is no evidence of a stale read.
       if (!(error instanceof ClientError)) throw error;
     }
   }
@@ -164,7 +169,10 @@ export async function readAll(cluster: Cluster, log: string): Promise<LearnedLog
   }
 }
 
-/** Ends the load, reads all learners and returns what is wrong, nothing when all is in order. Fails where too little happened. */
+/**
+ * Stops the load, reads all learners, and returns up to 20 violations. Having fewer than `acknowledgedMin` acknowledged
+ * proposals counts as one.
+ */
 export async function audit(harness: Harness, load: Load, acknowledgedMin: number): Promise<string[]> {
   await load.stop();
   const history: History = { operations: load.operations, logs: await readAll(harness.cluster, load.log) };
@@ -174,7 +182,7 @@ export async function audit(harness: Harness, load: Load, acknowledgedMin: numbe
   return faults.slice(0, 20);
 }
 
-/** Learners whose state has another digest than that of the others (R11). */
+/** R11: lists the logs that a learner has stopped, as it does when its digest differs from the other learners'. */
 async function distrust(harness: Harness): Promise<string[]> {
   const learners = harness.cluster.members.filter(({ role }) => role === 'learner');
   const said = await Promise.all(

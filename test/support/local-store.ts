@@ -1,4 +1,4 @@
-/** A store that is served as a learner serves it, on a log in memory that nobody else writes: what it answers, without a cluster. */
+/** Serves a store as a learner does, but on an in-memory log, so that tests can call the etcd API without a cluster. */
 import { gateway } from '../../services/learner/etcd/grpc/gateway.ts';
 import { monitoringPages } from '../../services/learner/etcd/grpc/pages.ts';
 import { storeServing } from '../../services/learner/etcd/grpc/services.ts';
@@ -34,7 +34,7 @@ export class LocalStore {
 
   static #started = 0;
 
-  /** `log`: that of another one, to be a further learner of the same store. */
+  /** Starts a store. Pass the `log` of another LocalStore to start a second learner of the same store. */
   static async start(
     settings: Partial<StoreSettings> = {},
     log = new StoreLog(realClock),
@@ -63,13 +63,13 @@ export class LocalStore {
     return new LocalStore(server, served, log);
   }
 
-  /** One at which callers with this secret are operators. */
+  /** Starts a store that treats callers with this secret as operators. */
   static withSecret(secret: string): Promise<LocalStore> {
     const door = new MembershipSecret(secret);
     return LocalStore.start({}, undefined, undefined, { admit: (call) => door.admit(call, STORE_RIGHTS) });
   }
 
-  /** Streams that are open. */
+  /** The number of open streams. */
   get streams(): number {
     return this.#server.streams;
   }

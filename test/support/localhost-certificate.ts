@@ -1,7 +1,10 @@
-/** A certificate for localhost, made anew for each run, so that none lies about and none grows old. */
+/**
+ * Generates a self-signed certificate for localhost on each run, so that no key is committed and no certificate
+ * expires.
+ */
 import { generateKeyPairSync, sign } from 'node:crypto';
 
-/** A value in DER: kind, length, and what is in it. */
+/** Encodes a DER value: tag, length and content. */
 function der(kind: number, ...parts: readonly (Uint8Array | string)[]): Buffer {
   const content = Buffer.concat(parts.map((part) => Buffer.from(part as string, 'latin1')));
   const length = content.length < 128 ? [content.length] : [0x82, content.length >> 8, content.length & 255];
@@ -10,14 +13,14 @@ function der(kind: number, ...parts: readonly (Uint8Array | string)[]): Buffer {
 
 const [INTEGER, BITS, BYTES, ID, TEXT, TIME, LIST, SET] = [2, 3, 4, 6, 12, 24, 0x30, 0x31];
 
-/** An extended key usage with an id of 701 bytes. OpenSSL cannot write so long an id as text. */
+/** An extended key usage extension with an OID of 701 bytes, which is too long for OpenSSL to format as text. */
 export const ODD_USAGE = der(
   LIST,
   der(ID, '\x55\x1d\x25'),
   der(BYTES, der(LIST, der(ID, Buffer.alloc(700, 0xff), '\x01'))),
 );
 
-/** An extension that only takes room. */
+/** Returns a meaningless extension that makes a certificate larger. */
 export const padding = (bytes: number): Buffer => der(LIST, der(ID, '\x2a\x03'), der(BYTES, Buffer.alloc(bytes)));
 
 /** Key and certificate as PEM. */

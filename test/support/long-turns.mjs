@@ -1,6 +1,7 @@
 /**
- * Loaded into a role with `--import`, this module appends to the file LONG_TURNS_FILE the processor time of each turn of the event loop
- * that needed more than LONG_TURNS_MS. Unlike the time on the clock, that does not grow when a busy machine makes the process wait.
+ * Preloaded into a role with `--import`. Appends a line to LONG_TURNS_FILE for each turn of the event loop that used
+ * more than LONG_TURNS_MS of CPU time. Unlike elapsed time, CPU time does not grow when a busy machine makes the
+ * process wait.
  */
 import { appendFileSync } from 'node:fs';
 

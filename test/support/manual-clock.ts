@@ -1,6 +1,6 @@
 import type { Clock } from '../../shared/base/clock.ts';
 
-/** A clock that stands still until it is moved; then whatever is due is called, in its order. */
+/** A clock that moves only when the test calls `advance`, which runs the timers that become due, in order. */
 export class ManualClock implements Clock {
   #now = 0;
   readonly #timers = new Set<{ readonly at: number; readonly callback: () => void }>();
@@ -17,7 +17,7 @@ export class ManualClock implements Clock {
     };
   }
 
-  /** Timers that wait. */
+  /** The number of pending timers. */
   get waiting(): number {
     return this.#timers.size;
   }

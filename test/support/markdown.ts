@@ -1,22 +1,25 @@
-/** Pages as data: headings, code, links and commands, for tests that keep pages in step with one another and with the programs. */
+/**
+ * Parses Markdown pages into headings, code, links and commands, for tests that compare the docs with their
+ * translations and with the programs.
+ */
 import { existsSync } from 'node:fs';
 import { dirname, join, normalize } from 'node:path';
 import { textOf } from './source.ts';
 
 export interface Block {
-  /** What follows the fence; `text` marks a drawing, which may be translated. */
+  /** The language named after the opening fence. `text` marks a diagram, which may be translated. */
   readonly language: string;
-  /** Without the indentation of the fence. */
+  /** The block's lines, with the fence's indentation removed. */
   readonly lines: readonly string[];
 }
 
 export interface Page {
   readonly headings: readonly { readonly level: number; readonly slug: string }[];
   readonly blocks: readonly Block[];
-  /** Code in running text, sorted, each once. */
+  /** The page's inline code spans, sorted and without duplicates. */
   readonly codes: readonly string[];
   readonly links: readonly { readonly target: string; readonly isPicture: boolean }[];
-  /** Rows of each table, and items of all lists. */
+  /** `tables` has the number of rows in each table. `items` is the total number of list items. */
   readonly tables: readonly number[];
   readonly items: number;
   readonly years: readonly string[];
@@ -46,7 +49,7 @@ export function parsePage(text: string): Page {
   };
 }
 
-/** What differs between a page and its twin in another language, as sentences; none where they are in step. */
+/** Describes each structural difference between a page and its translation. Returns an empty list if they match. */
 export function differences(page: Page, twin: Page): string[] {
   const found: string[] = [];
   const same = (what: string, a: unknown, b: unknown): void => {
@@ -72,10 +75,10 @@ export function differences(page: Page, twin: Page): string[] {
   return found;
 }
 
-/** A command line of a page, in words, without comment. */
+/** A shell command from a page, split into words, without any trailing comment. */
 export type Command = readonly string[];
 
-/** The commands of a page that run something of this repository: npm and synodctl, in blocks and in running text. */
+/** Returns the `npm` and `synodctl` commands in a page's code blocks and inline code. */
 export function commandsOf(page: Page): Command[] {
   const lines = page.blocks.flatMap((block) => {
     if (block.language === 'console')
@@ -87,7 +90,7 @@ export function commandsOf(page: Page): Command[] {
   return [...lines, ...page.codes].flatMap(pipeline).filter(([first]) => first === 'npm' || first === 'synodctl');
 }
 
-/** The words of each command of a line that may be a pipeline, by the shell's rules for quotes. */
+/** Splits a shell line into the commands of its pipeline, and each command into words, respecting quotes. */
 function pipeline(line: string): Command[] {
   const commands: string[][] = [[]];
   for (const [token] of line.matchAll(/(?:"[^"]*"|'[^']*'|[^\s"'])+/g)) {
@@ -102,7 +105,9 @@ function joined(lines: readonly string[]): string[] {
   return lines.join('\n').replace(/\\\n/g, ' ').split('\n');
 }
 
-/** Why a link of the page `from` leads nowhere; empty if it leads to a file, and to a heading where it names one. */
+/**
+ * Checks that a link on the page `from` leads to an existing file and heading. Returns the problem, or an empty list.
+ */
 export function brokenLinkOf(root: string, from: string, target: string): string[] {
   const [file = '', anchor] = target.split('#');
   const path = file === '' ? from : normalize(join(dirname(from), file)).replaceAll('\\', '/');
@@ -136,7 +141,10 @@ function separate(text: string): { prose: string[]; blocks: Block[] } {
   return { prose, blocks };
 }
 
-/** What must be the same in every language: of a drawing its height, of code everything but comments. */
+/**
+ * Returns the part of a block that a translation must preserve: a diagram's number of lines, or code without its
+ * comments.
+ */
 function essence({ language, lines }: Block): unknown {
   if (language === 'text') return [language, lines.length];
   return [language, ...lines.map((line) => line.replace(/(^|\s+)(#|\/\/) .*$/, ''))];
@@ -155,7 +163,10 @@ function tableRows(lines: readonly string[]): number[] {
   return counts;
 }
 
-/** Targets without the anchor, which has the words of its language; the two READMEs are one. */
+/**
+ * Returns a page's link targets in a form that is the same in every language: without anchors, and with one name for
+ * both READMEs.
+ */
 function targetsOf(page: Page): string[] {
   return sortedOnce(page.links.map(({ target }) => target.replace(/#.*$/, '').replace('README.zh-CN.md', 'README.md')));
 }

@@ -1,4 +1,4 @@
-/** `synodctl import --follow` in this process, while a test goes on. */
+/** Runs `synodctl import --follow` in the background of the test's process. */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { synodctl } from './synodctl.ts';
@@ -6,7 +6,7 @@ import type { Result } from './synodctl.ts';
 import { eventually } from './until.ts';
 
 export class RunningMirror {
-  /** Output and errors together. */
+  /** The lines printed so far, from both stdout and stderr. */
   readonly said: string[] = [];
   readonly #file: string;
   readonly #abort = new AbortController();
@@ -14,7 +14,7 @@ export class RunningMirror {
   #hasEnded = false;
   #read = 0;
 
-  /** `folder`: for the file that asks for the switch. */
+  /** Starts the command. The file that requests the switch-over will be created in the given directory. */
   constructor(from: string, to: string, folder: string, ...more: string[]) {
     this.#file = join(folder, 'switch');
     const say = (line: string): void => void this.said.push(line);
@@ -23,7 +23,7 @@ export class RunningMirror {
     this.#ended = synodctl(to, args, io).finally(() => (this.#hasEnded = true));
   }
 
-  /** The next line with this text. Rejects if the command ends without one. */
+  /** Waits for the next line that contains `text`. Rejects if the command ends without printing one. */
   says(text: string): Promise<string> {
     return eventually(`the mirror says "${text}"`, () => {
       while (this.#read < this.said.length) {
@@ -39,7 +39,7 @@ export class RunningMirror {
     writeFileSync(this.#file, '');
   }
 
-  /** Resolves to the exit code. Rejects if the mirror declines. */
+  /** Requests the switch-over and returns the command's exit code. Rejects if the command refuses to switch. */
   async switch(): Promise<number> {
     this.askForSwitch();
     const line = await eventually('the switch is decided', () =>

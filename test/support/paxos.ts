@@ -1,4 +1,6 @@
-/** Short words for the tests of the heart: ballots, batches, messages, and machines that are driven by hand. */
+/**
+ * Shorthands for unit tests of the Paxos core: ballots, batches, messages, and an acceptor that the test steps by hand.
+ */
 import { rewritesFor } from '../../services/acceptor/compaction.ts';
 import { JournalSpace, type SpaceLimits } from '../../services/acceptor/space.ts';
 import { Batch } from '../../shared/base/batch.ts';
@@ -24,7 +26,9 @@ import type {
 
 export const LOG = 'orders';
 
-/** The first start of a proposer, or another one by its letter. */
+/**
+ * Returns a ballot's owner. The letter `start` selects the proposer's incarnation, which differs after each restart.
+ */
 export function owner(proposer: number, start = 'a'): Owner {
   return { proposer, incarnation: start.repeat(16) };
 }
@@ -41,12 +45,12 @@ export function bytes(text: string): Uint8Array {
   return new TextEncoder().encode(text);
 }
 
-/** One value a word: `batch('x y')` holds two slots. */
+/** Builds a batch with one value per word: `batch('x y')` fills two slots. */
 export function batch(words: string): Batch {
   return Batch.of(words.split(' ').map(bytes));
 }
 
-/** The words of a batch, for comparing. */
+/** The inverse of `batch`: joins a batch's values with spaces. */
 export function words(of: Batch | undefined): string | undefined {
   return of
     ?.values()
@@ -115,7 +119,7 @@ export function rejected(ballot: Ballot, higher: Ballot, overrides: Partial<Reje
   };
 }
 
-/** A learner's message: votes with their values, or without. */
+/** Builds the message in which an acceptor reports votes to a learner, with or without their values. */
 export function votes(ballot: Ballot, first: number, values: string, withValues = true): Votes {
   const all = batch(values);
   return {
@@ -129,7 +133,7 @@ export function votes(ballot: Ballot, first: number, values: string, withValues 
   };
 }
 
-/** An acceptor with a journal in memory: old votes are read back from it, and it can be started again. */
+/** An acceptor state machine with an in-memory journal, from which it can load old votes and restart. */
 export class AcceptorRig {
   now = 1_000;
   records: AcceptorRecord[];
@@ -137,7 +141,7 @@ export class AcceptorRig {
   readonly journal = { hasRoom: true, room: Infinity };
   readonly space: JournalSpace;
   readonly machine: Acceptor;
-  /** What the last call had done, loads resolved. */
+  /** The effects of the last call, including those that followed from loading votes. */
   effects: AcceptorEffect[] = [];
   loads = 0;
 
@@ -151,7 +155,7 @@ export class AcceptorRig {
     });
   }
 
-  /** What a start from this journal, or from its first records, would be. */
+  /** Returns a new acceptor that has recovered from the first `upTo` records of this journal (default: all). */
   restarted(upTo = this.records.length): AcceptorRig {
     const rig = new AcceptorRig(this.options, this.records.slice(0, upTo));
     rig.now = this.now;
@@ -162,7 +166,7 @@ export class AcceptorRig {
     Object.assign(this.journal, { hasRoom, room });
   }
 
-  /** What is to be written again if the journal wants to drop all below a position. */
+  /** Returns the events that rewrite live records, so that the journal can drop everything below `pinnedBelow`. */
   rewrites(pinnedBelow: number): AcceptorEvent[] {
     const journal = {
       wantsTrim: true,
@@ -178,7 +182,7 @@ export class AcceptorRig {
     return this.step(...this.rewrites(below));
   }
 
-  /** The same, but its loads are left to the test. */
+  /** Like `compact`, but leaves the `load` effects for the test to complete. */
   beginCompaction(below: number): AcceptorEffect[] {
     return this.rewrites(below).flatMap((event) => this.machine.step(event, { now: this.now, random: 0 }));
   }
@@ -191,7 +195,8 @@ export class AcceptorRig {
 
   #step(event: AcceptorEvent): void {
     const effects = this.machine.step(event, { now: this.now, random: 0.5 });
-    // These have their positions already, so they come before whatever a load leads to.
+    // Append these records first: the machine has already assigned their positions, ahead of any records that a load
+    // causes.
     for (const effect of effects) if (effect.kind === 'persist') this.records.push(effect.record);
     for (const effect of effects) {
       this.effects.push(effect);
@@ -210,7 +215,7 @@ export class AcceptorRig {
     }
   }
 
-  /** A proposer's message, from the owner of its ballot or from another; returns the reply. */
+  /** Delivers a proposer's message and returns the reply. The sender defaults to the owner of the message's ballot. */
   ask(message: ToAcceptor, from?: Owner): FromAcceptor | undefined {
     const sender = from ?? ('ballot' in message ? message.ballot : owner(1));
     const { proposer, incarnation } = sender;
@@ -218,7 +223,7 @@ export class AcceptorRig {
     return this.reply;
   }
 
-  /** Like `ask`, where there must be a reply. */
+  /** Like `ask`, but throws if there is no reply. */
   answer(message: ToAcceptor, from?: Owner): FromAcceptor {
     const reply = this.ask(message, from);
     if (reply === undefined) throw new Error(`no reply to ${message.kind}`);
@@ -240,7 +245,10 @@ export class AcceptorRig {
     return this.effects.flatMap((effect) => (effect.kind === 'persist' ? [effect.record] : []));
   }
 
-  /** `2 learner disks hold all below`, then the tick that trims. */
+  /**
+   * Makes each learner disk report that it holds the first `slots` slots, then runs the tick on which the acceptor
+   * trims them.
+   */
   hold(slots: number, disks: readonly string[] = ['disk-1', 'disk-2']): void {
     for (const disk of disks)
       this.step({

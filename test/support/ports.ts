@@ -1,4 +1,7 @@
-/** Free ports for the tests of a file, which no other file, run or cluster on this machine is given meanwhile. */
+/**
+ * Gives a test file free ports from a claimed range, which no other test file or cluster on this machine uses
+ * meanwhile.
+ */
 import { afterAll } from '@jest/globals';
 import { claimPortBase, isFree } from '../../services/local/layout.ts';
 import type { PortClaim } from '../../services/local/layout.ts';
@@ -10,7 +13,10 @@ afterAll(async () => {
   await claim?.release();
 });
 
-/** Ports on loopback that nobody listens on, in a claimed range; those that earlier tests had come last. */
+/**
+ * Returns free loopback ports. The range is used round-robin, so that an earlier test's ports are reused as late as
+ * possible.
+ */
 export async function freePorts(count: number): Promise<number[]> {
   claim ??= await claimPortBase();
   if (ports.length === 0) ports = claim.ports;

@@ -1,4 +1,7 @@
-/** A whole cluster in one process, over real gRPC on loopback, for tests of proposers: disks of acceptors are in memory. */
+/**
+ * Runs a whole cluster in the test's process, for tests of proposers. It uses real gRPC on loopback, and in-memory
+ * disks for acceptors.
+ */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -24,14 +27,17 @@ import { silentLog } from './silent-log.ts';
 import { until } from './until.ts';
 import { SECRET } from './secret.ts';
 
-/** All members run in the process of the test, which a busy machine may hold up for long. */
+/** A long timeout, because a busy machine may stall the test's process, in which all members run. */
 const BUSY_MS = 300_000;
 const SEGMENT_BYTES = 256 * 1024;
 
 export const CLUSTER = 'test';
 export const CLIENT = Buffer.from('c1'.repeat(16), 'hex');
 
-/** All roles share one thread here: a pause of it must not pass for the death of a proposer, nor for votes that are lost, nor end the opening of its session. */
+/**
+ * Long timeouts for proposers. All roles share one thread here, and a stall of that thread must not look like a dead
+ * proposer or lost votes, or time out the opening of a session.
+ */
 const PATIENT = { 'peer.silence.min': '2s', 'fast.timeout': '5s', 'call.deadline': '120s' };
 
 type Members = 'acceptors' | 'proposers' | 'learners';
@@ -41,7 +47,7 @@ export class InProcessCluster {
   readonly proposers = new Map<number, RunningProposer>();
   readonly acceptors = new Map<number, RunningAcceptor>();
   readonly fatals: string[] = [];
-  /** What the disks of acceptors say of their free space. Default: nothing. */
+  /** The free space that each acceptor's disk reports, by acceptor id. By default a disk reports none. */
   readonly freeBytes = new Map<number, number>();
   #learner: RunningLearner | undefined;
   readonly folder = mkdtempSync(join(tmpdir(), 'synod-proposer-'));
@@ -65,8 +71,8 @@ export class InProcessCluster {
   }
 
   /**
-   * Three acceptors, or as many as are asked for, and a learner that run, and the ports of two proposers that do not. `hostOf` gives
-   * the name by which the others call a member; default: its address.
+   * Starts the acceptors (three by default) and a learner, and reserves ports for two proposers without starting them.
+   * `hostOf` returns the host name under which a member is reached; the default is its IP address.
    */
   static async start({
     id = CLUSTER,
@@ -81,7 +87,7 @@ export class InProcessCluster {
     acceptors?: number;
     quorum?: string;
     hostOf?: HostOf;
-    /** Of the journals. A value must fit twice. */
+    /** The size of a journal segment. It must be at least twice the size of the largest value. */
     segmentBytes?: number;
   } = {}): Promise<InProcessCluster> {
     const cluster = new InProcessCluster(faults, quorum, hostOf);
@@ -102,7 +108,10 @@ export class InProcessCluster {
     return cluster;
   }
 
-  /** A cluster whose two proposers are ready, hear each other, and are connected to every acceptor and to the learner. `changes`: of their settings. */
+  /**
+   * Like `start`, but also starts both proposers, and waits until they are connected to each other, to every acceptor
+   * and to the learner. `changes` overrides the proposers' settings.
+   */
   static async startAll(
     options: Parameters<typeof InProcessCluster.start>[0] = {},
     changes: Record<string, string> = {},
@@ -111,10 +120,11 @@ export class InProcessCluster {
     try {
       await Promise.all([cluster.startProposer(1, changes), cluster.startProposer(2, changes)]);
       await cluster.ready();
-      // A proposer is ready with a classic quorum. Fast ballots need more, and an acceptor that connects late misses votes.
+      // Wait for all links. A proposer is ready with a classic quorum, but fast ballots need more, and an acceptor that
+      // connects late misses votes.
       await until(() => [...cluster.proposers.values()].every((p) => p.links.rows().every((link) => link.connected)));
     } catch (error) {
-      // The test has no cluster to end, and this one would take the processor from the next tests.
+      // The test never receives this cluster, so stop it here, or it would keep running during later tests.
       await cluster.end();
       throw error;
     }
@@ -143,7 +153,7 @@ export class InProcessCluster {
     this.acceptors.set(id, acceptor);
   }
 
-  /** Makes the disk of an acceptor hang. Returns what ends that. */
+  /** Blocks all I/O on an acceptor's disk. Returns a function that unblocks it. */
   hangDisk(id: number): () => void {
     let release = (): void => undefined;
     const released = new Promise<void>((resolve) => (release = resolve));
@@ -204,7 +214,7 @@ export class InProcessCluster {
     return proposer;
   }
 
-  /** Ends a proposer without a hand-over, as its death would. */
+  /** Stops a proposer without handing over its logs, as if it had crashed. */
   async killProposer(id: number): Promise<void> {
     const proposer = this.proposers.get(id);
     this.proposers.delete(id);
@@ -226,7 +236,7 @@ export class InProcessCluster {
     return connection;
   }
 
-  /** Where a member of any role serves. */
+  /** Returns the gRPC address of a member. */
   at(role: 'acceptors' | 'proposers' | 'learners', id: number): string {
     return this.#addresses[role].get(id) ?? '';
   }
@@ -235,7 +245,7 @@ export class InProcessCluster {
     return this.#addresses.proposers.get(proposer) ?? '';
   }
 
-  /** Proposes through a proposer. */
+  /** Sends a proposal to proposer `id`. */
   propose(id: number, change: Partial<ProposeRequest> = {}, timeoutMs = 120_000): Promise<ProposeResponse> {
     return this.client(id).unary(Service.propose, request(change), { timeoutMs });
   }
@@ -250,7 +260,7 @@ export class InProcessCluster {
     return opened.session;
   }
 
-  /** The proposer that leads a log, once both know it. */
+  /** Waits until all running proposers agree on a log's leader, and returns its id. */
   async leaderOf(log: string): Promise<number> {
     const said = (): (number | undefined)[] => [...this.proposers.values()].map((p) => p.node.machine.leaderOf(log));
     await until(() => said()[0] !== undefined && said().every((each) => each === said()[0]));

@@ -1,4 +1,4 @@
-/** A client that sends any frames it likes, also those that no library would. */
+/** An HTTP/2 client that sends raw frames, including invalid ones that no library would send. */
 import { connect } from 'node:net';
 import type { Socket } from 'node:net';
 import { FLAG, FRAME, PREFACE } from '../../shared/rpc/server/frames.ts';
@@ -26,22 +26,24 @@ export const uint32 = (...values: readonly number[]): Buffer => {
   return out;
 };
 
-/** A field as plain text that nobody keeps. Both have up to 126 characters. */
+/**
+ * Encodes a literal header field without indexing or Huffman coding. Name and value can each have up to 126 characters.
+ */
 export const field = (name: string, value: string): Buffer =>
   Buffer.concat([Buffer.from([0, name.length]), Buffer.from(name), Buffer.from([value.length]), Buffer.from(value)]);
 
-/** The fields of a call: POST, http, the path and the content type. */
+/** Encodes the header block of a gRPC call: method POST, scheme http, the path and the content type. */
 export const headers = (path: string, ...more: readonly Buffer[]): Buffer =>
   Buffer.concat([Buffer.from([0x83, 0x86]), field(':path', path), field('content-type', 'application/grpc'), ...more]);
 
 export const call = (stream: number, path: string, ...more: readonly Buffer[]): Buffer =>
   frame(FRAME.headers, FLAG.endHeaders, stream, headers(path, ...more));
 
-/** A message in one frame, which ends the request. */
+/** Encodes a gRPC message as one DATA frame that ends the request. */
 export const request = (stream: number, message: Uint8Array): Buffer =>
   frame(FRAME.data, FLAG.endStream, stream, Buffer.concat([Buffer.from([0]), uint32(message.length), message]));
 
-/** The whole frames at the beginning of what a server sent, and what follows them. */
+/** Splits bytes from a server into complete frames and an incomplete remainder. */
 export function splitFrames(bytes: Buffer): { readonly frames: Received[]; readonly rest: Buffer } {
   const frames: Received[] = [];
   let at = 0;
@@ -61,7 +63,7 @@ export class RawClient {
   readonly socket: Socket;
   #rest: Buffer = Buffer.alloc(0);
 
-  /** `to`: a port of this machine, or a connection that somebody else made. */
+  /** `to` is a port on 127.0.0.1, or an existing socket. */
   constructor(to: number | Socket) {
     this.socket = typeof to === 'number' ? connect(to, '127.0.0.1') : to;
     this.socket.on('data', (bytes: Buffer) => {
@@ -76,13 +78,13 @@ export class RawClient {
     if (!this.socket.destroyed) this.socket.write(Buffer.concat(frames));
   }
 
-  /** Waits for a frame of this type that fits. */
+  /** Waits for a frame of this type that satisfies `fits`. Frames received earlier count too. */
   async next(type: number, fits: (frame: Received) => boolean = () => true): Promise<Received> {
     await until(() => this.frames.some((each) => each.type === type && fits(each)));
     return this.frames.find((each) => each.type === type && fits(each)) as Received;
   }
 
-  /** The code with which the server ended the connection. */
+  /** Waits for a GOAWAY frame and returns its error code. */
   async refusal(): Promise<number> {
     return (await this.next(FRAME.goAway)).payload.readUInt32BE(4);
   }

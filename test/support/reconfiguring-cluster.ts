@@ -1,4 +1,7 @@
-/** Shipped acceptors through their configurations: disks in memory, a clock that a test moves, calls that a test can hold back or change. */
+/**
+ * A cluster of real acceptors for tests of reconfiguration. Disks are in memory, the test moves the clock, and it can
+ * delay or alter calls between acceptors.
+ */
 import { setImmediate } from 'node:timers/promises';
 import { initialise } from '../../services/acceptor/reconfiguration/founding.ts';
 import { openDataDirectory } from '../../services/acceptor/data-directory.ts';
@@ -28,7 +31,7 @@ import { Prng } from './prng.ts';
 import { silentLog } from './silent-log.ts';
 import { accept, classic, LOG, prepare, words } from './paxos.ts';
 
-/** Time passes in such steps. */
+/** The step by which the simulated clock advances. */
 const STEP_MS = 25;
 
 export interface Call {
@@ -41,7 +44,10 @@ export interface Call {
 export interface Process {
   readonly own: Configurations;
   readonly disk: MemoryDisk;
-  /** Turns of its machines that wait; undefined while they run at once. */
+  /**
+   * Set to an array to pause the acceptor: its state machines' turns are then queued here. If undefined, they run at
+   * once.
+   */
   held: (() => void)[] | undefined;
 }
 
@@ -49,9 +55,12 @@ export interface Settings {
   readonly machine?: Partial<AcceptorOptions & SpaceLimits>;
   readonly bytesMax?: number;
   readonly replaceAfterMs?: number;
-  /** What the settings of an acceptor say about members. */
+  /** Returns the membership settings of an acceptor. */
   readonly members?: (acceptor: number) => MemberSettings;
-  /** The proposers and learners with streams to all acceptors. Without it, acceptors choose no list of members by themselves. */
+  /**
+   * Reports the proposers and learners that have streams to all acceptors. If omitted, acceptors never update the
+   * member list automatically.
+   */
   readonly connected?: ConfigurationsPorts['connected'];
 }
 
@@ -73,13 +82,13 @@ export function isInheriting({ method }: Call): boolean {
 export class Cluster {
   readonly clock = new ManualClock();
   readonly running = new Map<number, Process>();
-  /** Why processes would have ended. */
+  /** The reasons for which acceptors would have exited, if they were real processes. */
   readonly ends: string[] = [];
-  /** Every call from one acceptor to another goes through here. */
+  /** Intercepts every call from one acceptor to another. Tests replace this function to inject faults. */
   network: (call: Call, send: () => Promise<unknown>) => Promise<unknown> = (_, send) => send();
-  /** For people: the proposers and learners that say that they do not reach a new acceptor. */
+  /** Returns the display names of the proposers and learners that report being unable to reach a new acceptor. */
   unreached: (newcomer: ConfigurationMember) => string[] = () => [];
-  /** What they say against any change. */
+  /** The objections that proposers and learners raise against any change of configuration. */
   objections: string[] = [];
   /** The fields of all acceptors' warnings. */
   readonly warnings: object[] = [];
@@ -92,7 +101,7 @@ export class Cluster {
     this.#settings = settings;
   }
 
-  /** Acceptors 1 to 3 in their first configuration. */
+  /** Starts acceptors 1 to 3 and creates their first configuration. */
   static async formed(settings: Settings = {}): Promise<Cluster> {
     const cluster = new Cluster(settings);
     for (const id of [1, 2, 3]) await cluster.start(id);
@@ -108,7 +117,7 @@ export class Cluster {
     };
   }
 
-  /** Makes a cluster of acceptors that run on empty disks. Resolves when they speak. */
+  /** Initializes a cluster of running acceptors with empty disks. Resolves when all of them can vote. */
   async init(ids = [1, 2, 3]): Promise<void> {
     for (let record: InitRecord = { cluster: '' }; record.isFinished !== true; await this.run(STEP_MS))
       ({ record } = await stepInit(record, this.initPorts(ids)));
@@ -123,7 +132,7 @@ export class Cluster {
     return this.own(id).history.at(-1)!;
   }
 
-  /** `listed`: the acceptors in its settings. */
+  /** Starts an acceptor. `listed` has the ids of the acceptors that its settings name. */
   async start(id: number, disk = new MemoryDisk(), listed = [1, 2, 3]): Promise<void> {
     const { machine, bytesMax = 32 * SEGMENT_BYTES, replaceAfterMs } = this.#settings;
     const configuration = listed.join('').padStart(16, '0');
@@ -164,7 +173,7 @@ export class Cluster {
     own.start();
   }
 
-  /** Cuts the power. Returns the disk for the next start. */
+  /** Simulates a power failure of an acceptor. Returns the crashed disk, for the next start. */
   stop(id: number): MemoryDisk {
     const { own, disk } = this.running.get(id)!;
     own.stopSending();
@@ -216,14 +225,17 @@ export class Cluster {
     return (await this.wait(this.own(by).changes.plan(wish))).successor;
   }
 
-  /** Resolves when all members of the successor that run speak in it. */
+  /** Plans and performs a change. Resolves when every running member of the new configuration can vote in it. */
   async change(wish: RequestedChange, by = 1): Promise<Configuration> {
     const chosen = await this.wait(this.own(by).changes.change(await this.plan(wish, by), 'a test'));
     await this.#untilMembers(chosen, ({ speaks }) => speaks);
     return chosen;
   }
 
-  /** These acceptors promise a ballot in the decree that is open at each of them, or vote for the successor. */
+  /**
+   * Sends a ballot to these acceptors, for the decree that decides the next configuration. They promise the ballot or,
+   * if `successor` is given, vote for that.
+   */
   async ballot(ids: readonly number[], ballot: Ballot, successor?: Successor): Promise<void> {
     for (const id of ids) {
       const decree = { configuration: this.newest(id).id, memberList: this.own(id).members.chosen.number };
@@ -231,13 +243,13 @@ export class Cluster {
     }
   }
 
-  /** The disk is lost, and an empty one takes its place. */
+  /** Wipes an acceptor's disk, and changes the configuration to admit the empty disk. */
   async replace(id: number, by = 1): Promise<Configuration> {
     await this.wipe(id);
     return this.change({ replace: [{ acceptor: id }] }, by);
   }
 
-  /** Starts new acceptors. Returns them as a wish names them. */
+  /** Starts new acceptors, and returns their ids and addresses for use in a requested change. */
   async newcomers(...ids: number[]): Promise<{ acceptor: number; address: string }[]> {
     for (const id of ids) await this.start(id);
     return ids.map((acceptor) => ({ acceptor, address: addressOf(acceptor) }));
@@ -255,7 +267,9 @@ export class Cluster {
 
   // ── proposers and learners, by hand ──────────────────────────────────────────────────────────────────────────────────
 
-  /** The answer of a machine; undefined if there is none within a second. */
+  /**
+   * Posts an event to an acceptor's core and returns the answer, or undefined if none comes within a simulated second.
+   */
   call(core: Core, of: (from: string) => AcceptorEvent): Promise<CallAnswer | undefined> {
     return this.wait(core.calls.ask(1_000, of).catch(() => undefined));
   }
@@ -264,7 +278,7 @@ export class Cluster {
     return this.call(this.own(id).core!, (from) => ({ kind: 'proposer', from, owner: message.ballot, message }));
   }
 
-  /** These acceptors vote for the values, one a word. */
+  /** Makes these acceptors vote for `values`, one word per slot. */
   async vote(ids: readonly number[], values: string, log = LOG, first = 0): Promise<void> {
     for (const id of ids) {
       const answer = await this.ask(id, { ...accept(classic(1), first, values, first), log });
@@ -272,7 +286,10 @@ export class Cluster {
     }
   }
 
-  /** What phase 1 at these acceptors finds in a log, one word a slot; `-`: free. Undefined if they do not promise. */
+  /**
+   * Runs phase 1 at these acceptors and returns the values found, one word per slot, with `-` for a free slot. Returns
+   * undefined if an acceptor does not promise.
+   */
   async find(ids: readonly number[], log = LOG): Promise<string | undefined> {
     const configuration = this.newest(ids[0]!);
     const ballot = classic(2 + this.#round++);
@@ -289,20 +306,20 @@ export class Cluster {
     return found.map(({ batch }) => words(batch) ?? '-').join(' ');
   }
 
-  /** The last slot that a reader is told; undefined if it gets no answer. */
+  /** Asks for the highest slot of a log, as a learner would. Returns undefined if the acceptor does not answer. */
   async tip(core: Core, log = LOG): Promise<number | undefined> {
     const message = { kind: 'fetch', log, from: 0, to: 0, values: false } as const;
     const answer = await this.call(core, (from) => ({ kind: 'learner', from, disk: '', message }));
     return answer?.kind === 'fetched' ? answer.highest : undefined;
   }
 
-  /** Two learners tell the acceptor that a log was ended. */
+  /** Makes two learners report to an acceptor that a log has ended. */
   async end(id: number, log = LOG): Promise<void> {
     this.report(id, [1, 2], { kind: 'ended', log });
     await this.run(STEP_MS);
   }
 
-  /** These learners connect to the acceptor, and send it a message. */
+  /** Connects these learners to the acceptor, and sends `message` from each. */
   report(id: number, learners: readonly number[], message: LearnerToAcceptor): void {
     const core = this.own(id).core!;
     for (const learner of learners) {

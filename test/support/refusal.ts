@@ -1,13 +1,21 @@
-/** What a member itself says when it refuses. */
+/**
+ * Helpers that retry a call until it ends with the member's own error, rather than with a timeout on a busy machine.
+ */
 import type { SynodError } from '../../shared/base/errors.ts';
 import { messageOf } from '../../shared/base/errors.ts';
 
-/** The end of a call that was made at its caller's side, or by the wrapper around handlers: of the member it says nothing. */
+/**
+ * Matches generic timeouts, raised by the client or by the server's wrapper around handlers. They do not give the
+ * member's reason.
+ */
 const CUT_OFF = /^Deadline exceeded|did not answer in time|no answer within/;
 const TRIES = 50;
 const SHORT_MS = 300;
 
-/** Asks until the member's own refusal comes: on a busy machine a deadline may be over before that is on its way. */
+/**
+ * Repeats a failing call until its error is the member's own. On a busy machine, the deadline may pass before the
+ * member responds.
+ */
 export async function refusal(ask: () => Promise<unknown>): Promise<SynodError> {
   for (let tries = 0; tries < TRIES; tries++) {
     const error = await rejection(ask());
@@ -17,8 +25,8 @@ export async function refusal(ask: () => Promise<unknown>): Promise<SynodError> 
 }
 
 /**
- * Asks until a call is cut short by its deadline with its outcome unknown: on a busy machine the deadline may be over before anything
- * is sent, which has outcome none and may be asked again as new.
+ * Repeats a failing call while it times out with outcome `none`, to get a timeout with an unknown outcome. On a busy
+ * machine the deadline may pass before anything is sent, and such a call is safe to repeat.
  */
 export async function cutShort(ask: () => Promise<unknown>): Promise<SynodError> {
   for (let tries = 1; ; tries++) {
@@ -28,8 +36,9 @@ export async function cutShort(ask: () => Promise<unknown>): Promise<SynodError>
 }
 
 /**
- * For a refusal that comes only as the time of the call runs out, and says what was known by then. A short time is enough unless the
- * machine is busy, so it grows until the refusal has these words. After five minutes, the last refusal is thrown.
+ * Returns an error that matches `words`, for errors that a member sends only at the call's deadline and that describe
+ * what it knew by then. The timeout starts short and grows, in case the machine is busy. After five minutes, the last
+ * error is thrown.
  */
 export async function refusalSaying(words: RegExp, ask: (timeoutMs: number) => Promise<unknown>): Promise<SynodError> {
   const end = performance.now() + 300_000;
@@ -43,8 +52,8 @@ export async function refusalSaying(words: RegExp, ask: (timeoutMs: number) => P
 }
 
 /**
- * Repeats a call that may take effect twice, while its outcome is unknown: a learner gives a command up after some seconds, however
- * patient its client is.
+ * Retries an idempotent call while its outcome is unknown. A learner abandons a command after a few seconds, regardless
+ * of the client's timeout.
  */
 export async function untilKnown<T>(ask: () => Promise<T>): Promise<T> {
   for (let tries = 1; ; tries++)

@@ -1,4 +1,4 @@
-/** The files of `released`, unpacked and run by this build. */
+/** Unpacks data directories that earlier releases wrote (test/upgrade/released), and runs the current build on them. */
 import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import { startCluster } from '../../services/local/cluster.ts';
@@ -20,7 +20,10 @@ export class Folder {
     execFileSync('tar', ['-xzf', released(archive), '--no-same-owner', '-C', this.path]);
   }
 
-  /** Stops the cluster first, if it runs. A member that ends stays down, so that a crash fails the test. */
+  /**
+   * Starts the cluster, or restarts it if it is running. Members that exit are not restarted, so that a crash fails the
+   * test.
+   */
   async start(portBase: number | 'free' = 'free'): Promise<Cluster> {
     await this.#cluster?.stop();
     this.#cluster = await startCluster({
@@ -30,7 +33,7 @@ export class Folder {
       restart: false,
       roleCommand: (role) => ({ command: process.execPath, arguments: [main(role)] }),
     });
-    // Each one by name: a start goes on without a member that refuses its folder.
+    // Wait for every member explicitly: `startCluster` succeeds even if a member rejects its data directory.
     await this.#cluster.ready(this.#cluster.members);
     return this.#cluster;
   }

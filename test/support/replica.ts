@@ -13,7 +13,7 @@ export function onEvent<K extends ReplicaEvent['kind']>(
   });
 }
 
-/** Listens to the results of state machines. Those of stores are no bytes, and are left out. */
+/** Listens to the results of state machine commands. Results of stores are not byte arrays, and are skipped. */
 export function onResult(
   store: Replica,
   listener: (log: string, slot: number, command: Command, result: Uint8Array) => unknown,

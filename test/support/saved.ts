@@ -1,8 +1,8 @@
-/** A clean text with a last newline, as editors and shells save it. */
+/** Variants of a text file, as different editors and shells save it. The input is a clean text with a final newline. */
 
 type Variant = readonly [name: string, save: (text: string) => Buffer];
 
-/** These mean the same as the clean text. */
+/** Variants that must be read the same as the clean text. */
 export const ORDINARY: readonly Variant[] = [
   ['a byte-order mark', (text) => Buffer.from(`\uFEFF${text}`)],
   ['CR LF', (text) => Buffer.from(text.replaceAll('\n', '\r\n'))],
@@ -10,7 +10,7 @@ export const ORDINARY: readonly Variant[] = [
   ['several last newlines', (text) => Buffer.from(`${text}\n\r\n`)],
 ];
 
-/** These are refused with `NO_UTF8`. */
+/** Variants that must be rejected with the message `NO_UTF8`. */
 export const OTHER_ENCODINGS: readonly Variant[] = [
   ['UTF-16', (text) => Buffer.from(`\uFEFF${text}`, 'utf16le')],
   ['UTF-16 without a mark', (text) => Buffer.from(text, 'utf16le').swap16()],

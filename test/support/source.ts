@@ -1,14 +1,17 @@
-/** The files of this repository as they are on disk, for tests about the source itself. */
+/** Lists and reads this repository's files, for tests that check the source itself. */
 import { readFileSync, readdirSync } from 'node:fs';
 import { dirname, join, relative, resolve } from 'node:path';
 import ts from 'typescript';
 
 export const ROOT = resolve(import.meta.dirname, '..', '..');
 
-/** Folders that hold nothing that was written by hand. */
+/** Directories that contain only generated or installed files. */
 const SKIPPED = new Set(['node_modules', 'dist', 'data', 'coverage', 'results', '.git', '.venv', 'gen', 'gen-store']);
 
-/** Paths below `root`, with `/`, sorted. Folders that are generated or installed are left out. */
+/**
+ * Lists the wanted files in the given directories, as sorted paths relative to `root`. Generated and installed files
+ * are skipped.
+ */
 export function filesOf(root: string, folders: readonly string[], wanted: (path: string) => boolean): string[] {
   const found: string[] = [];
   const walk = (folder: string): void => {
@@ -27,7 +30,7 @@ export function filesOf(root: string, folders: readonly string[], wanted: (path:
   return found.sort();
 }
 
-/** Whether a file is TypeScript. The page of the console has JSX in it. */
+/** Whether a path is a TypeScript file, including the .tsx files of the console's page. */
 export const isTypeScript = (path: string): boolean => /\.tsx?$/.test(path);
 
 export function textOf(root: string, path: string): string {

@@ -1,4 +1,7 @@
-/** The script behind `npm start`, as a process. A test file that imports this gets a folder and ports, and leaves no process behind. */
+/**
+ * Runs the script behind `npm start` as a child process. Importing this module gives a test file a temporary directory
+ * and ports, and kills leftover processes after its tests.
+ */
 import { spawn } from 'node:child_process';
 import type { ChildProcess } from 'node:child_process';
 import { join } from 'node:path';
@@ -61,7 +64,7 @@ export function start(...more: string[]): Started {
   return run;
 }
 
-/** The pids in the table that a start prints, one for each role's process. */
+/** Waits until the cluster is ready, and returns the members' pids from the table that it printed. */
 export async function ready({ out, ended }: Started, members = 8): Promise<number[]> {
   let early: Ended | undefined;
   void ended.then((how) => (early = how));

@@ -32,11 +32,14 @@ export function connectToStore(address: string, tls?: TlsFiles): StoreLink {
   };
 }
 
-/** A call that hangs is abandoned this early, so that the next one shows when writes are possible again. */
+/** The timeout of a call. It is short so that, after a fault, the next call shows promptly when writes work again. */
 const CALL_MS = 1_000;
-/** All hosts of a test share one machine. Clients that kept its processors busy would measure the starvation of the members. */
+/**
+ * The pause between a client's calls. All simulated hosts share one machine, and clients without a pause would starve
+ * the members of CPU.
+ */
 const PAUSE_MS = 100;
-/** All clients overwrite and read these keys. They are few, so that a stale read meets a newer write. */
+/** The keys that all clients overwrite and read. There are only two, so that a stale read is likely to be detected. */
 const REGISTERS = ['register/a', 'register/b'];
 
 /** A put of a value that no other put has, or a get with its result. A missing key reads as the empty text. */
@@ -66,7 +69,7 @@ interface Client {
   readonly stop: () => Promise<unknown>;
 }
 
-/** All times are those of `performance.now()`. */
+/** The writers and readers of a test, with their history. All times come from `performance.now()`. */
 export class StoreClients {
   readonly #clients = new Map<number, Client>();
   readonly #acknowledged: AcknowledgedPut[] = [];

@@ -1,6 +1,6 @@
 /**
- * A log of a store that several learners apply, in memory. Whatever is proposed is chosen: there is no consensus, but there are delays. Each
- * learner has the store and the waiting readers of a real one.
+ * An in-memory log of a store that several learners apply. There is no consensus: every proposal is chosen, after an
+ * optional delay. Each learner uses the real store and the real queue of waiting reads.
  */
 import type { Outcome } from '../../shared/kv/apply.ts';
 import type { CommandResult } from '../../shared/replica/types.ts';
@@ -28,7 +28,7 @@ import { silentLog } from './silent-log.ts';
 const LOG = storeLog(1);
 const BALLOT = { round: 1, proposer: 1, incarnation: '0123456789abcdef', kind: CLASSIC } as const;
 
-/** A store as its clients see it, with the default settings of a learner. */
+/** Creates the client-facing layer of a store, with a learner's default settings. */
 export function servedStore(
   node: StoreNode,
   settings: Partial<StoreSettings> = {},
@@ -50,16 +50,16 @@ export function servedStore(
 }
 
 export class StoreLog {
-  /** Bytes of `Memory.answers` at the learners that join. */
+  /** The size in bytes of the `Memory.answers` budget, for learners that join from here on. */
   answersMax = 2 ** 28;
-  /** The time of day at all learners. */
+  /** The wall clock that all learners share. */
   unixMs = (): number => Date.now();
   readonly clock: Clock;
-  /** Until a proposal is chosen, and until each learner applies it. Milliseconds; 0: at once. */
+  /** Returns the delay before a proposal is chosen, and again before each learner applies it. 0 means at once. */
   readonly delayMs: () => number;
   readonly entries: Uint8Array[] = [];
   readonly learners: StoreLearner[] = [];
-  /** The ids of learners that answer, and do no work for the store. */
+  /** The ids of learners that are reachable but do no background work for the store. */
   idle: readonly number[] = [];
 
   constructor(clock: Clock, delayMs = (): number => 0) {
@@ -67,7 +67,7 @@ export class StoreLog {
     this.delayMs = delayMs;
   }
 
-  /** A learner that starts with an empty disk. */
+  /** Adds a learner with an empty disk. */
   async join(id: number): Promise<StoreLearner> {
     const identity = { cluster: 'test', learner: String(id), disk: 'ab' };
     const replica = await openMemoryReplica(new MemoryDisk(), { identity });
@@ -99,7 +99,7 @@ export class StoreLog {
 export class StoreLearner {
   readonly id: number;
   readonly replica: Replica;
-  /** Those who wait for their commands, by sequence number. */
+  /** The callbacks of pending commands, by sequence number. */
   readonly #callers = new Map<number, (result: Result) => void>();
   readonly waiting: Waiting;
   readonly followed: FollowedLogs;
@@ -140,7 +140,7 @@ export class StoreLearner {
     });
   }
 
-  /** All slots below are applied here. */
+  /** The first slot that this learner has not applied. */
   get end(): number {
     return this.replica.progress(LOG)?.next ?? 0;
   }
@@ -171,7 +171,7 @@ export class StoreLearner {
     const sequence = ++this.#sequence;
     const entry = encodeEntry({
       ...{ kind: 'command', ...this.#session, sequence, payload },
-      // Several are on their way at a time.
+      // Acknowledge with a lag, because several commands can be in flight at once.
       acknowledged: Math.max(0, sequence - 100),
     });
     return new Promise((resolve) => {

@@ -1,4 +1,4 @@
-/** A store without a log: its commands are applied to rows in memory, one after the other. */
+/** A store without a log, for unit tests: commands are applied directly to rows in memory. */
 import { BTree } from '../../shared/base/btree.ts';
 import { textOfBytes } from '../../shared/base/bytes.ts';
 import { compareKeys } from '../../shared/kv/bounds.ts';
@@ -57,7 +57,7 @@ export class MemoryRows implements WritableRows {
     this.#tree.delete(textOfBytes(key));
   }
 
-  /** Rows with this first byte, or all. */
+  /** Counts the rows whose key begins with the byte `kind`, or all rows. */
   count(kind?: number): number {
     return [...this.range(new Uint8Array(0))].filter(({ key }) => kind === undefined || key[0] === kind).length;
   }

@@ -3,7 +3,7 @@ import { connect } from 'node:net';
 import type { Socket } from 'node:net';
 import { Worker } from 'node:worker_threads';
 
-/** Listens, and never accepts: its thread sleeps. */
+/** The source of a worker thread that listens on a port and then blocks, so that it never accepts a connection. */
 const SLEEPER = `
   const { parentPort } = require('node:worker_threads');
   const server = require('node:net').createServer().listen({ port: 0, host: '127.0.0.1', backlog: 1 }, () => {
@@ -16,11 +16,13 @@ export interface Swallower {
   stop(): Promise<void>;
 }
 
-/** An address that swallows packets, as that of a host that has just gone: it neither takes nor refuses a connection. */
+/**
+ * Creates an address that drops packets, like a host that has just died: connections are neither accepted nor refused.
+ */
 export async function swallower(): Promise<Swallower> {
   const thread = new Worker(SLEEPER, { eval: true });
   const [port] = (await once(thread, 'message')) as [number];
-  // Linux keeps one connection more than the backlog for a program that does not accept; then it drops what comes.
+  // Fill the accept queue. Linux queues one connection more than the backlog, and then drops further attempts.
   const kept: Socket[] = [];
   for (let count = 0; count < 2; count++) {
     const socket = connect(port, '127.0.0.1');

@@ -1,4 +1,4 @@
-/** Command lines of synodctl that run in this process, against one store. */
+/** Runs synodctl commands in the test's process, against one store. */
 import type { Io } from '../../services/cli/io.ts';
 import { run } from '../../services/cli/program.ts';
 
@@ -8,11 +8,11 @@ export interface Result {
   readonly err: string[];
 }
 
-/** `given`: what differs from a terminal at which nobody types. */
+/** Runs one command and captures its output. `given` overrides the default I/O, which is a terminal with no input. */
 export async function synodctl(endpoint: string, args: readonly string[], given: Partial<Io> = {}): Promise<Result> {
   const out: string[] = [];
   const err: string[] = [];
-  // A busy machine may need long.
+  // Use a long timeout, in case the machine is busy.
   const code = await run(['--timeout', '120', ...args], {
     out: (line) => out.push(line),
     err: (line) => err.push(line),

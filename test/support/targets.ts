@@ -1,4 +1,4 @@
-/** What every target of a backup must do, and helpers for its bytes. */
+/** The contract tests that every backup target must pass, and helpers for comparing file contents. */
 import { createHash, randomBytes } from 'node:crypto';
 import { expect, test } from '@jest/globals';
 import type { Target } from '../../shared/backup/target.ts';
@@ -7,10 +7,13 @@ export async function bytesOf(content: AsyncIterable<Uint8Array>): Promise<Buffe
   return Buffer.concat(await Array.fromAsync(content));
 }
 
-/** Jest compares large buffers very slowly. */
+/** Hashes bytes for comparison, because jest compares large buffers very slowly. */
 export const sumOf = (bytes: Uint8Array): string => createHash('sha256').update(bytes).digest('hex');
 
-/** `open` gives an empty target. `pieceBytes`: the size of a file at which it begins to work in several pieces. */
+/**
+ * Defines the tests. `open` returns an empty target. `pieceBytes` is the file size from which the target transfers a
+ * file in several pieces.
+ */
 export function testTarget(open: () => Promise<Target>, pieceBytes: number): void {
   const namesIn = async (target: Target): Promise<string[]> => (await target.list()).map(({ name }) => name);
 

@@ -1,4 +1,7 @@
-/** The programs that tests need beside Node. Each language's own files, such as go.mod, insist on its version. */
+/**
+ * Checks that the external programs a test needs are installed. Versions are enforced elsewhere, by files such as
+ * go.mod.
+ */
 import { spawnSync } from 'node:child_process';
 
 const SOURCES = {
@@ -13,7 +16,7 @@ const SOURCES = {
 };
 
 export interface Tools {
-  /** What to install; undefined where all is at hand. */
+  /** A description of what to install, or undefined if nothing is missing. */
   readonly missing: string | undefined;
 }
 

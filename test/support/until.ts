@@ -1,7 +1,10 @@
-/** Nothing takes as long, however busy the machine is: it only ends what hangs. */
+/** A timeout that only a hung test reaches, even on a very busy machine. */
 export const HANGS_MS = 300_000;
 
-/** Waits until a condition gives something; fails with what was waited for when that hangs. */
+/**
+ * Polls `condition` until it returns something other than undefined or false, and returns that. After `msMax`, throws
+ * an error that names `what`.
+ */
 export async function eventually<T>(
   what: string,
   condition: () => Promise<T | undefined | false> | T | undefined | false,
@@ -16,7 +19,10 @@ export async function eventually<T>(
   }
 }
 
-/** `eventually` for a condition within this process: it is cheap to look at often, and its own text names it. */
+/**
+ * Like `eventually`, for a cheap in-process condition: it polls more often, and the error quotes the condition's
+ * source.
+ */
 export async function until(condition: () => boolean, msMax = HANGS_MS): Promise<void> {
   await eventually(condition.toString(), condition, msMax, 2);
 }
