@@ -116,7 +116,7 @@ export default defineConfig(
       'no-restricted-globals': ['error', ...AMBIENT, TEXT],
       'no-restricted-properties': [
         'error',
-        { object: 'Math', property: 'random', message: 'Chance comes in with the moment of an event.' },
+        { object: 'Math', property: 'random', message: 'Use the random number that comes with the event.' },
       ],
     },
   },
@@ -141,7 +141,7 @@ export default defineConfig(
     rules: {
       'no-restricted-imports': [
         'error',
-        { patterns: [{ regex: '^node:', message: 'The wire knows messages, not machines.' }] },
+        { patterns: [{ regex: '^node:', message: 'shared/wire only encodes messages, and imports no Node module.' }] },
       ],
     },
   },
@@ -152,7 +152,7 @@ export default defineConfig(
         'error',
         {
           selector: ':function[async=true], AwaitExpression',
-          message: 'The heart is synchronous: a step ends before anything else happens.',
+          message: 'The core is synchronous: a step ends before anything else happens.',
         },
       ],
     },
@@ -165,7 +165,7 @@ export default defineConfig(
         {
           selector:
             ':matches(Identifier, JSXIdentifier)[name=/^(dangerouslySetInnerHTML|innerHTML|outerHTML|insertAdjacentHTML)$/]',
-          message: 'Strangers choose names, keys and values: show them as text, never as HTML.',
+          message: 'Names, keys and values are untrusted input: show them as text, never as HTML.',
         },
       ],
     },

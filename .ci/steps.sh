@@ -1,4 +1,4 @@
-# Sourced by run and nightly: steps that are counted, and tests that are counted one by one.
+# Sourced by run and nightly: functions that run steps, and count passed and failed steps and tests.
 
 set -uo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.." || exit 1
@@ -13,13 +13,13 @@ temp="$(mktemp -d)"
 aside_pid=
 trap '[ -z "$aside_pid" ] || kill "$aside_pid" 2>/dev/null; rm -rf "$temp"' EXIT
 
-# step NAME SECONDS COMMAND…  One check: it passes or it fails, and the next one runs in either case.
+# step NAME SECONDS COMMAND…  Runs one check with a time limit. A failure is counted, and does not stop the run.
 step() {
   local name="$1" limit="$2" began=$SECONDS
   shift 2
   echo "── $name"
   local output="$temp/step-$((passed + failed))"
-  # No pipeline: it would wait for a process that the step leaves behind.
+  # Avoid `| tee`: a pipeline would wait for any background process that the step leaves behind.
   if timeout --kill-after=10 "$limit" "$@" > >(tee "$output") 2>&1; then
     passed=$((passed + 1))
     echo "   ok after $((SECONDS - began)) s"
@@ -31,7 +31,7 @@ step() {
   fi
 }
 
-# jest_step NAME SECONDS COMMAND…  Runs jest (the command takes its arguments) and counts every test by itself.
+# jest_step NAME SECONDS COMMAND…  Runs a command that passes its arguments to jest, and counts each test separately.
 jest_step() {
   local name="$1" limit="$2" began=$SECONDS report="$temp/jest.json"
   shift 2
@@ -41,7 +41,7 @@ jest_step() {
   count_tests "$name" "$limit" "$began" "$report" $?
 }
 
-# begin_aside COMMAND…  Runs steps in the background, on the processor time that the next steps leave. One at a time.
+# begin_aside COMMAND…  Runs steps in the background at low priority. Call end_aside before using it again.
 begin_aside() {
   (
     renice -n 15 -p "$BASHPID" >/dev/null
@@ -56,7 +56,7 @@ begin_aside() {
   aside_pid=$!
 }
 
-# Waits for what begin_aside began, prints its output, and adds its counts.
+# Waits for the background steps, prints their output, and adds their counts.
 end_aside() {
   wait "$aside_pid"
   aside_pid=
@@ -66,10 +66,10 @@ end_aside() {
 
 count_tests() {
   local name="$1" limit="$2" began="$3" report="$4" code="$5" counts
-  # A suite that could not be loaded has no tests to count; it counts as one that failed. So does a run without a report,
-  # and one that ended badly although every test passed. The names follow, so that the end of a run says what to look at.
-  local said=()
-  mapfile -t said < <(node -e '
+  # Each of these counts as one failure: a suite that could not be loaded, a run without a report, and a run that exited
+  # with an error although every test passed. The first line has the counts, and the rest name the failed tests.
+  local lines=()
+  mapfile -t lines < <(node -e '
     const r = JSON.parse(require("node:fs").readFileSync(process.argv[1], "utf8"));
     const failed = r.numFailedTests + r.numRuntimeErrorTestSuites;
     console.log(r.numPassedTests, failed === 0 && (process.argv[2] !== "0" || r.numPassedTests === 0) ? 1 : failed);
@@ -78,17 +78,17 @@ count_tests() {
       if (status === "failed") console.log([require("node:path").basename(name), ...names].join(" › "));
     }
   ' "$report" "$code" 2>/dev/null)
-  counts="${said[0]:-0 1}"
+  counts="${lines[0]:-0 1}"
   passed=$((passed + ${counts% *}))
   failed=$((failed + ${counts#* }))
-  [ "${counts#* }" = 0 ] || broken+=("$name" "${said[@]:1}")
+  [ "${counts#* }" = 0 ] || broken+=("$name" "${lines[@]:1}")
   echo "   ${counts% *} tests passed, ${counts#* } failed, after $((SECONDS - began)) s (limit $limit s)"
 }
 
-# The last line, and the exit code, of a run.
+# Prints the failures and the totals. Returns 0 only if nothing failed.
 finish() {
   local name output
-  # Once more, because the middle of a long log is often cut out.
+  # Repeat the output of failed steps, because the middle of a long log is often cut out.
   for output in ${outputs[@]+"${outputs[@]}"}; do
     echo "── the last lines of a step that failed"
     tail -n 40 "$output" | cut -c 1-400
@@ -98,7 +98,7 @@ finish() {
   [ "$failed" = 0 ]
 }
 
-# What tests need of the system and a plain machine does not have. Nothing is installed that no test names.
+# Installs the system packages that the tests use and that this machine lacks.
 system_packages() {
   local missing=()
   if grep -rqsw strace test && ! command -v strace >/dev/null; then missing+=(strace); fi
@@ -106,18 +106,18 @@ system_packages() {
   if grep -rqsw unshare test && ! command -v unshare >/dev/null; then missing+=(util-linux); fi
   if grep -rqs 'ip link' test && ! command -v ip >/dev/null; then missing+=(iproute2); fi
   if grep -rqsw shellcheck test && ! command -v shellcheck >/dev/null; then missing+=(shellcheck); fi
-  # Dashboards, rules and alerts are tried on a real Prometheus (test/monitoring).
+  # Dashboards, rules and alerts are tested on a real Prometheus (test/monitoring).
   if [ -d test/monitoring ]; then
     command -v prometheus >/dev/null && command -v promtool >/dev/null || missing+=(prometheus)
   fi
   # The example in Go and etcd's client for Rust generate their code with protoc.
   if grep -rqsw protoc test && ! command -v protoc >/dev/null; then missing+=(protobuf-compiler); fi
-  # Clients that others have written call our gRPC server (test/interop).
+  # Third-party clients call our gRPC server (test/interop).
   if [ -d test/interop ]; then
     command -v openssl >/dev/null || missing+=(openssl)
     command -v h2load >/dev/null || missing+=(nghttp2-client)
   fi
-  # The console is tried in a real browser (test/console), which cannot lay out text without fonts, Latin and Chinese.
+  # The console is tested in a real browser (test/console), which cannot lay out text without fonts, Latin and Chinese.
   if [ -d test/console ]; then
     [ -n "${SYNOD_CHROMIUM:-}" ] || command -v chromium chromium-browser google-chrome >/dev/null || missing+=(chromium)
     [ -d /usr/share/fonts/truetype/dejavu ] || missing+=(fonts-dejavu-core)
@@ -132,12 +132,12 @@ apt_install() {
   "${root[@]}" apt-get update -qq && DEBIAN_FRONTEND=noninteractive "${root[@]}" apt-get install -y -qq --no-install-recommends "$@"
 }
 
-# npm ci, and npm's own record of what it installed, by which `npm test` sees that nothing is missing.
+# Installs the locked packages. npm records what it installed, so `npm test` will not install them again.
 install_packages() {
   npm ci --include=dev --ignore-scripts --no-audit --no-fund --loglevel=error
 }
 
-# What every step needs. Nothing else runs if it fails.
+# Installs and builds what all steps need. Exits if that fails.
 install_all() {
   step 'system packages' 900 bash -c system_packages
   step 'npm ci' 900 bash -c install_packages
@@ -145,7 +145,7 @@ install_all() {
   [ "$failed" = 0 ] || { finish; exit 1; }
 }
 
-# conda_install NAME PACKAGE…  From conda-forge. $temp/NAME/bin has the programs.
+# conda_install NAME PACKAGE…  Installs packages from conda-forge. Their programs end up in $temp/NAME/bin.
 conda_install() {
   command -v micromamba >/dev/null || {
     echo "micromamba is not on the PATH. Install it: it fetches ${*:2}."
@@ -170,12 +170,12 @@ with_renderers() {
   PATH="$temp/renderers/bin:$PATH" jest_step "$@"
 }
 
-# A server for S3.
+# Installs SeaweedFS, the S3 server for the tests of backups.
 fetch_seaweedfs() {
   conda_install seaweedfs seaweedfs=4.18
 }
 
-# What test/kubernetes needs beside the control plane.
+# Installs what test/kubernetes needs besides the control plane.
 fetch_node_programs() {
   apt_install containerd runc containernetworking-plugins iptables conntrack iproute2 buildah debootstrap prometheus || return 1
   conda_install kubernetes kubernetes-node=1.34.3 coredns=1.8.4 kubernetes-helm=4.2.0 || return 1
@@ -186,7 +186,7 @@ fetch_patroni() {
   apt_install postgresql patroni python3-etcd
 }
 
-# One seed for every machine, so that a run can be repeated; a night may choose others.
+# The seeds are fixed so that runs are reproducible. The environment can override them.
 CHAOS_SEED="${CHAOS_SEED:-8}"
 SIM_FROM="${SIM_FROM:-1}"
 

@@ -29,10 +29,10 @@ const HELP = `synod: one program for every role of a Synod cluster.
   synod proposer [settings]   takes proposals and leads logs
   synod learner [settings]    learns what is chosen, applies it, answers reads
   synod node --members DIRS   runs an acceptor, a proposer and a learner, or some of them, in one process
-  synod ctl COMMAND           looks at a cluster and operates it: the same as synodctl
-  synod backup --to WHERE     follows a cluster, and keeps a backup of it in a folder or in S3
+  synod ctl COMMAND           inspects and operates a cluster: the same as synodctl
+  synod backup --to WHERE     follows a cluster, and keeps a backup of it in a directory or in S3
   synod console [settings]    serves a web page that shows what a cluster decides, and why
-  synod scaler [settings]     on Kubernetes: makes the pods of acceptors the members
+  synod scaler [settings]     on Kubernetes: keeps the cluster's members in step with its pods
   synod may-stop              on Kubernetes: waits until the scaler lets this pod's acceptor stop
   synod --protocol            prints the protocol number: only builds with the same number run in one cluster
 

@@ -19,24 +19,24 @@ import type { Io } from '../services/cli/io.ts';
 import { startCluster } from '../services/local/cluster.ts';
 import type { Cluster } from '../services/local/cluster.ts';
 
-const HELP = `npm run demo -- NAME [flags]: Paxos shown on a real cluster, and told from what its members do
+const HELP = `npm run demo -- NAME [flags]: demonstrates Paxos on a real cluster, narrated from its members' traces
 
 ${Object.entries(DEMOS)
   .map(([name, { about }]) => `  ${name.padEnd(14)}${about.en}`)
   .join('\n')}
 
-  --fast          without the pauses for reading
-  --json          one JSON object a line: scenes, events, claims
-  --svg FILE      write what happened as a picture at the end
-  --port-base N   look for a running cluster there (default 7000; SYNOD_PORT_BASE); without one that can show it, a
-                  cluster is started on free ports, in a folder of its own, and stopped at the end
-  --alone         on a cluster of its own, also where one runs
+  --fast          skip the pauses for reading
+  --json          print one JSON object per line: scenes, events, claims
+  --svg FILE      write a diagram of the run to FILE
+  --port-base N   look for a running cluster at this port base (default 7000; SYNOD_PORT_BASE); if none is suitable, a
+                  cluster is started on free ports, in a temporary directory, and stopped at the end
+  --alone         use a temporary cluster even if one is running
   --help          this text
 
 Example:
   npm run demo -- basic --fast
 
-Exit codes: 0 done; 1 refused, or what is told is contradicted by what happened; 2 wrong usage.
+Exit codes: 0 done; 1 refused, or the trace contradicts the narration; 2 wrong usage.
 `;
 
 /** How long the cluster may take to start. The limit is generous so that a busy machine does not cause a failure. */
@@ -75,7 +75,7 @@ async function play(argv: readonly string[], io: Io): Promise<number> {
       return await demo(name, options, found);
     } catch (error) {
       if (!isUnsuitable(error)) throw error;
-      io.err(`The cluster that runs cannot show this: ${messageOf(error).split('; ')[0] ?? ''}.`);
+      io.err(`The cluster that runs cannot show this: ${messageOf(error)}`);
     }
   io.err(`${isThere ? 'S' : 'No cluster runs there: s'}tarting one for this, and stopping it at the end …`);
   const folder = mkdtempSync(join(tmpdir(), 'synod-demo-'));

@@ -23,29 +23,37 @@ For example, beside npm start in another terminal:
 
   npm run monitor -- --port 9091
 
-Members that are started later are found and scraped, too. One that you remove counts as down until you start this again.
+Members that are started later are found and scraped, too. A removed member counts as down until you restart this command.
 Ctrl-C stops it; the data is kept. The program is looked up on the PATH. ${HOW_TO_GET}
 
 Exit codes: 0 stopped as asked; 1 it could not be started or ended by itself; 2 wrong usage.
 `;
 
 const flags = z.object({
-  port: integer({ describe: 'where Prometheus listens, on 127.0.0.1', default: '9090', min: 1, max: 65_535 }),
+  port: integer({
+    describe: 'the port on 127.0.0.1 on which Prometheus listens',
+    default: '9090',
+    min: 1,
+    max: 65_535,
+  }),
   'port.base': portBase,
   cluster: text({ describe: 'the label synod_cluster of every series', default: 'local', form: 'NAME' }),
   interval: integer({
-    describe: 'seconds between two scrapes, and between two looks at the rules',
+    describe: 'seconds between two scrapes, and between two evaluations of the rules',
     default: '5',
     min: 1,
     max: 300,
   }),
   data: text({
-    describe: "the cluster's folder; Prometheus stores its data in DIR/prometheus",
+    describe: "the cluster's data directory; Prometheus stores its data in DIR/prometheus",
     default: 'data',
     form: 'DIR',
   }),
   tls: yesNo({ describe: 'the cluster runs with TLS: npm start -- --tls', default: 'false' }),
-  json: yesNo({ describe: 'print the address and the targets as one JSON object, once it is ready', default: 'false' }),
+  json: yesNo({
+    describe: 'print the address and the targets as one JSON object, once Prometheus is ready',
+    default: 'false',
+  }),
 });
 
 const RULES = 'deploy/monitoring/prometheus/rules/*.yaml';
@@ -148,7 +156,7 @@ function certificateIn(data: string): Required<TlsFiles> {
   if (missing === undefined) return files;
   throw new SynodError(
     'FAILED_PRECONDITION',
-    `there is no ${missing}, which Prometheus needs for --tls: first start the cluster with npm start -- --tls, or name its folder with --data`,
+    `there is no ${missing}, which Prometheus needs for --tls: first start the cluster with npm start -- --tls, or name its directory with --data`,
   );
 }
 

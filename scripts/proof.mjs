@@ -13,7 +13,7 @@ import { ROOT } from './prepare.mjs';
 
 const HELP = `usage: npm run proof -- [--out FILE] [--rehearse]
 
-Runs 10,000 seeds of the simulator, plants every fault, searches every state of the small worlds, and hurts real processes for
+Runs 10,000 seeds of the simulator, checks that it finds every injected bug, model-checks the small worlds, and injects faults into real processes for
 20 minutes. 60 to 90 minutes on two cores. It prints the commit, a line for each part, and at the end how many passed.
   --out FILE   writes the result as JSON, too
   --rehearse   runs each part for seconds, to see whether it works on this machine; this proves nothing

@@ -2,17 +2,17 @@
 #
 #   docker build --file deploy/docker/Dockerfile --tag synod:0.4.0-dev .
 #
-# The tag below is exact, but a tag can be moved: whoever publishes an image pins its digest,
+# The tag below is exact, but tags can be moved. To publish an image, also pin the digest:
 #   --build-arg NODE_IMAGE=node:26.15.1-bookworm-slim@sha256:…
 ARG NODE_IMAGE=node:26.15.1-bookworm-slim
 
-# What runs: the packages of the lock file, without those for development. None is compiled: lmdb and bcrypt bring their binaries.
+# Installs the production dependencies. Nothing is compiled, because lmdb and bcrypt ship prebuilt binaries.
 FROM ${NODE_IMAGE} AS packages
 WORKDIR /synod
 COPY package.json package-lock.json ./
 RUN npm ci --omit=dev --ignore-scripts --no-audit --no-fund --loglevel=error
 
-# What is built: with all packages, as CI does it.
+# Builds Synod, with the development dependencies, as CI does.
 FROM ${NODE_IMAGE} AS build
 WORKDIR /synod
 COPY package.json package-lock.json ./
@@ -23,11 +23,11 @@ COPY proto proto
 COPY shared shared
 COPY services services
 RUN npm run build
-# A local cluster is not for containers: `synod start` says so.
+# Drop source maps, type declarations and the local cluster. In the image, `synod start` reports that it is unavailable.
 RUN find dist -name '*.map' -delete && find dist -name '*.d.ts' -delete && rm -r dist/services/local
 
-# The root file system: Node without npm, yarn and headers, and what of Synod runs. All of it belongs to root, and no program lends
-# anybody its rights.
+# Assembles the root file system: Node without npm, yarn and headers, plus Synod's runtime files. The programs belong to root, and
+# all setuid and setgid bits are removed.
 FROM ${NODE_IMAGE} AS root
 RUN rm -rf /usr/local/lib/node_modules /usr/local/include /usr/local/bin/npm /usr/local/bin/npx /usr/local/bin/corepack \
       /usr/local/bin/yarn /usr/local/bin/yarnpkg /opt/yarn-* /tmp/* \
@@ -38,12 +38,12 @@ COPY package.json LICENSE ./
 COPY bin/synod.mjs bin/synodctl.mjs bin/load.mjs bin/
 COPY --from=packages /synod/node_modules node_modules
 COPY --from=build /synod/dist dist
-# COPY keeps the modes of the checkout, which under a strict umask only its owner can read.
+# Make everything readable: COPY keeps the checkout's file modes, which a strict umask limits to the owner.
 RUN chmod -R a+rX .
 RUN ln -s /synod/bin/synod.mjs /usr/local/bin/synod && ln -s /synod/bin/synodctl.mjs /usr/local/bin/synodctl \
   && chmod 0755 bin/synod.mjs bin/synodctl.mjs
 
-# One layer, in which what was removed above is not there, either.
+# Flatten the image into one layer, so that the files deleted above do not remain in a lower layer.
 FROM scratch
 COPY --from=root / /
 ARG VERSION=0.4.0-dev

@@ -113,7 +113,10 @@ async function measurePuts(side: Started<Cluster>, folder: string, options: Opti
   ];
 }
 
-/** Calls `use` once the backup has a point of the present. Rejects if the follower has not kept up with it. */
+/**
+ * Starts `synod backup`, waits until it has caught up, and calls `use`. Rejects if the backup is more than 10 s behind
+ * afterwards.
+ */
 async function withFollower<T>(cluster: Cluster, to: string, use: (pid: number | undefined) => Promise<T>): Promise<T> {
   const args = [SYNOD, 'backup', '--to', to, '--log-level', 'warn'];
   const follower = spawn(process.execPath, args, { env: envOf(cluster), stdio: ['ignore', 2, 2] });
@@ -179,7 +182,7 @@ function envOf({ portBase, secret }: Cluster): NodeJS.ProcessEnv {
   return { ...process.env, SYNOD_PORT_BASE: String(portBase), SYNOD_SECRET: secret };
 }
 
-/** Runs a program. Returns three cells: its time, and its peaks of anonymous and of resident memory. */
+/** Runs a program and returns three table cells: elapsed time, peak anonymous memory and peak resident memory. */
 async function timed(program: string, args: string[], env: NodeJS.ProcessEnv, signal: AbortSignal): Promise<string> {
   const began = performance.now();
   const child = spawn(program, args, { env, signal, stdio: ['ignore', 'ignore', 'pipe'] });

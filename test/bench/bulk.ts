@@ -1,4 +1,4 @@
-/** Lists and deletes of many keys, for `bench compare`. Answers are checked after the clock has stopped. */
+/** The cases of `bench compare` that list or delete many keys. Responses are checked outside the timed section. */
 import { DeleteRangeRequest, KVService, RangeRequest } from '../../shared/wire/gen-store/etcd/rpc.ts';
 import type { RangeResponse } from '../../shared/wire/gen-store/etcd/rpc.ts';
 import type { Run } from './compare-report.ts';
@@ -7,25 +7,28 @@ import { callAll, putAll, requestOf } from './loads.ts';
 import type { Store } from './sides.ts';
 import { read } from './versions.ts';
 
-/** Far more than a learner keeps in its cache. */
+/** The number of keys, far more than fit in a learner's cache. */
 const KEYS = 100_000;
 const KEYS_IN_TXN = 100;
 const keyOf = (number: number): Buffer => Buffer.from(`many/${String(number).padStart(6, '0')}`.padEnd(KEY_BYTES, '.'));
 const VALUE = Buffer.alloc(VALUE_BYTES, 'a');
 const ALL = { key: keyOf(0), rangeEnd: keyOf(KEYS) };
 
-/** The numbers from 0 to below `end`, `step` apart. */
+/** Returns 0, step, 2 × step, … up to but excluding `end`. */
 function steps(end: number, step = 1): number[] {
   return Array.from({ length: end / step }, (_, i) => i * step);
 }
 
-/** At each member, which thereby has applied all that was acknowledged. */
+/**
+ * Counts the keys at every member. The read is linearizable, so it also waits until each member has applied all
+ * acknowledged writes.
+ */
 function countsAt({ addresses, tls }: Store): Promise<RangeResponse[]> {
   const request = RangeRequest.fromPartial({ ...ALL, countOnly: true });
   return Promise.all(addresses.map((address) => read(address, request, tls)));
 }
 
-/** Makes the keys, unless they are there. */
+/** Creates the keys, unless they already exist. */
 export async function prepareManyKeys(store: Store): Promise<void> {
   if ((await countsAt(store)).every(({ count }) => Number(count) === KEYS)) return;
   const txns = steps(KEYS, KEYS_IN_TXN).map((from) =>
@@ -38,7 +41,10 @@ export async function prepareManyKeys(store: Store): Promise<void> {
   await countsAt(store);
 }
 
-/** Lists the keys again and again for some seconds, at each member in turn. Pages are read at one revision, as Kubernetes reads them. */
+/**
+ * Lists all keys repeatedly for `seconds`, rotating through the members. All pages are read at one revision, as
+ * Kubernetes does.
+ */
 export async function listMany(store: Store, seconds: number, keysInPage = KEYS): Promise<Run> {
   const [now] = await countsAt(store);
   const paged = keysInPage === KEYS ? {} : { limit: BigInt(keysInPage), revision: now?.header?.revision ?? 0n };
@@ -56,13 +62,15 @@ export async function listMany(store: Store, seconds: number, keysInPage = KEYS)
   }
 }
 
-/** Whether an answer has exactly so many keys from this one on, in order and with their values. */
+/**
+ * Whether a response has exactly `length` keys, starting with key number `from`, in order and with the right values.
+ */
 export function isPage(answer: Buffer, from: number, length: number): boolean {
   const { kvs } = KVService.range.responseDeserialize(answer);
   return kvs.length === length && kvs.every(({ key, value }, i) => keyOf(from + i).equals(key) && VALUE.equals(value));
 }
 
-/** Makes the keys, and times their deletion by one call. */
+/** Creates the keys, and times one call that deletes them all. */
 export async function deleteMany(store: Store): Promise<Run> {
   await prepareManyKeys(store);
   const began = performance.now();

@@ -1,4 +1,7 @@
-/** The cases of the benchmark, each run against the cluster and against a bare gRPC server under the same load. */
+/**
+ * The cases of the default benchmark. Each runs against the cluster and, as a baseline, against a bare gRPC echo
+ * server.
+ */
 import { fork } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { connect } from '../../shared/client/index.ts';
@@ -28,12 +31,14 @@ export interface Figures {
 export interface CaseResult extends Case {
   readonly synod: Figures;
   readonly echo: Figures;
-  /** Of proposals per second, Synod to the bare server; null when that answered nothing while it was measured. */
+  /**
+   * Synod's throughput divided by the echo server's; null if the echo server answered nothing during the measurement.
+   */
   readonly ratio: number | null;
-  /** Slots per second that were voted for at the acceptors, and applied at the slowest learner, while it was measured. */
+  /** Slots per second during the measurement: voted for by the acceptors, and applied by the slowest learner. */
   readonly votedPerSecond: number;
   readonly appliedPerSecond: number;
-  /** From the last proposal until every learner had applied everything. */
+  /** The time from the last proposal until every learner had applied the whole log. */
   readonly learnersDrainMs: number;
   readonly roles: Readonly<Record<string, RoleUsage>>;
   readonly echoCpuSeconds: number;
@@ -52,12 +57,15 @@ export function casesOf({ quick, only }: BenchOptions): Case[] {
   return cases.filter(({ name }) => only?.test(name) ?? true);
 }
 
-/** Streams of all client processes together: each has a window of 1,024, and a leader takes 10,000 in flight. */
+/**
+ * The total number of streams over all client processes. Each has a window of 1,024, which stays within a leader's
+ * limit of 10,000 in flight.
+ */
 export const STREAMS = 8;
 
 /**
- * Before anything is measured: the roles have run long enough that their code is compiled, as in a cluster that has been up for a
- * while. Without this the first case would measure the compiler.
+ * Loads the cluster until the JIT has compiled the roles' hot code, as in a long-running cluster. Otherwise the first
+ * case would measure the compiler.
  */
 export async function warmCluster(target: Target, options: BenchOptions): Promise<void> {
   const seconds = options.quick ? 1 : WARM_SECONDS;
@@ -131,12 +139,12 @@ async function runEcho(each: Case, options: BenchOptions): Promise<{ echo: Figur
   }
 }
 
-/** The log has a leader, and every learner knows it, before anything is measured. */
+/** Makes sure that the log has a leader and is known to every learner before it is measured. */
 async function warm(target: Target, log: string): Promise<void> {
   const client = connect({ proposers: target.cluster.addresses('proposer'), timeoutMs: 30_000 });
   try {
     const stream = client.proposeStream(log);
-    // A session of its own is opened, which elects a leader; nothing is proposed that the check would have to know of.
+    // Opening a session elects a leader without proposing a value, which the later check would not expect.
     await stream.opened();
     stream.close();
     await target.drained(log, 30_000);

@@ -1,36 +1,36 @@
-/** The results of `bench compare` as Markdown and as a plot. */
+/** Formats the results of `bench compare` as Markdown and as a plot. */
 import { median } from './histogram.ts';
 import { KEY_BYTES, VALUE_BYTES } from './key-space.ts';
 import { plot } from './plot.ts';
 import type { Panel } from './plot.ts';
 import { count, mib, ms } from './report.ts';
 
-/** What was measured of one side in one run. */
+/** The measurements of one side, Synod or etcd, in one run. */
 export interface Figures {
   readonly perSecond?: number;
   readonly meanMs?: number;
   readonly p50Ms?: number;
   readonly p99Ms?: number;
-  /** Of all members together: processor time for each second, and proportional memory. */
+  /** Totals over all members: `cores` is CPU seconds per second, and `bytes` is proportional memory (PSS). */
   readonly cores?: number;
   readonly bytes?: number;
-  /** Where each host is one process: the proportional memory of the largest. */
+  /** The proportional memory of the largest host. Set only when each host is one process (`--node`). */
   readonly hostBytes?: number;
 }
 
 export interface Run extends Figures {
-  /** Wrong answers, and acknowledged writes that are not there, or there twice. */
+  /** Why the run is invalid: wrong responses, or acknowledged writes that are missing or duplicated. */
   readonly faults: readonly string[];
 }
 
-/** The runs of one case. Those at the same place of `synod` and `etcd` are a pair. */
+/** The runs of one case. The entries of `synod` and `etcd` at the same index form a pair. */
 export interface Pairs {
   readonly name: string;
-  /** Whether etcd's tools/benchmark has made the calls. */
+  /** Whether etcd's tools/benchmark generated the load. */
   readonly byEtcdTool?: boolean;
   readonly synod: readonly Figures[];
   readonly etcd: readonly Figures[];
-  /** Of all its runs, and of its warm-up. */
+  /** The correctness failures of all runs of this case, including the warm-up. */
   readonly faults: readonly string[];
 }
 
@@ -44,7 +44,10 @@ export interface CompareResult {
   readonly cases: readonly Pairs[];
 }
 
-/** A ratio is Synod's figure divided by etcd's. In a row of `speed` it is the reverse, since its figures are times. */
+/**
+ * A row of the table: its label, its case, and the figure to show. The ratio is Synod's figure divided by etcd's. Rows
+ * marked `speed` show times, so their ratio is inverted.
+ */
 type Row = readonly [work: string, name: string, of: keyof Figures, ratio?: 'speed'];
 
 const ROWS: readonly Row[] = [
@@ -87,7 +90,10 @@ const TEXTS: Readonly<Record<keyof Figures, (figure: number) => string>> = {
   hostBytes: mib,
 };
 
-/** The rows that were measured: work, both medians, the ratio and its range, and which way is better. */
+/**
+ * Formats the rows that were measured: label, both medians, the ratio and its range, and whether higher or lower is
+ * better.
+ */
 export function compareRows(cases: readonly Pairs[]): string[][] {
   return ROWS.flatMap((row) => {
     const [, name, of] = row;
@@ -141,7 +147,10 @@ export function markdown(head: readonly string[], rows: readonly (readonly strin
   );
 }
 
-/** Throughput against latency of puts and of gets, with a point for each number of calls in flight. Undefined if neither was measured. */
+/**
+ * Plots throughput against latency for puts and gets, with one point for each level of concurrency. Returns undefined
+ * if neither was measured.
+ */
 export function comparePlot({ cases }: CompareResult): string | undefined {
   const panels = (['put', 'get'] as const).flatMap((call) => {
     const own = cases.filter(

@@ -1,4 +1,4 @@
-/** Synod beside a real etcd of three members: the same load on each of them in turn. */
+/** `bench compare`: runs the same loads alternately on Synod and on a real etcd of three members. */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { deleteMany, listMany, prepareManyKeys } from './bulk.ts';
@@ -21,9 +21,9 @@ import type { Claimed } from './target.ts';
 import { unlessAborted, wait } from './workers.ts';
 
 interface Case {
-  /** What `--only` is matched with. */
+  /** The name that `--only` matches. */
   readonly name: string;
-  /** It gets clusters of its own, because its large values would change what later cases measure. */
+  /** If true, the case gets its own clusters, because its large values would distort later cases. */
   readonly isAlone?: boolean;
   readonly byEtcdTool?: boolean;
   /** Called once for each side, before the runs. */
@@ -36,22 +36,22 @@ interface Comparison {
   readonly options: BenchOptions;
   readonly signal: AbortSignal;
   readonly keys: KeySpace;
-  /** Starts a side on an empty folder, which is removed when it stops. */
+  /** Starts a side in a new directory, which is removed when the side stops. */
   readonly start: (name: SideName) => Promise<Started>;
-  /** Takes the runs of a case when all are done. */
+  /** Records and prints a case's results once all its runs are done. */
   readonly report: (done: Case, runs: Readonly<Record<SideName, readonly Run[]>>, faults?: string[]) => void;
 }
 
 const SIDES = ['synod', 'etcd'] as const;
 type SideName = (typeof SIDES)[number];
 
-/** From the first answers until a run is measured. */
+/** The time between a load's first responses and the start of the measurement. */
 const SETTLE_MS = 200;
 const SILENCE_MS_MAX = 60_000;
-/** Go compiles nothing while it runs, so etcd gets this part of a warm-up. */
+/** The fraction of the warm-up time that each side gets. etcd needs little, because Go has no JIT. */
 const WARM_UP_PART = { synod: 1, etcd: 0.1 };
 
-/** `folder`: an empty one, on the disk that is measured. */
+/** Runs the comparison. The first argument is an empty directory on the disk to measure. */
 export async function measureCompare(
   folder: string,
   options: BenchOptions,
@@ -93,12 +93,18 @@ export async function measureCompare(
   return { etcdVersion: version, seconds, pairs, tls, node, keys: keys.size, cases };
 }
 
-/** Who runs when. The order changes with each pair, so that what drifts hurts both alike. */
+/**
+ * Returns the order in which the sides run. It alternates from pair to pair, so that drift in the machine's speed
+ * affects both equally.
+ */
 function turns(pairs: number): SideName[] {
   return Array.from({ length: pairs }, (_, pair) => (pair % 2 === 0 ? SIDES : SIDES.toReversed())).flat();
 }
 
-/** One cluster of each side for all cases. The one that is not measured is paused, so that it takes no processor. */
+/**
+ * Runs all cases on one warmed-up cluster per side. The side that is not being measured is paused, so that it uses no
+ * CPU.
+ */
 async function measureWarm(
   cases: readonly Case[],
   { options, signal, keys, start, report }: Comparison,
@@ -119,7 +125,8 @@ async function measureWarm(
     };
     for (const name of SIDES) {
       await on(name, async (side) => keys.fill(await side.store()));
-      // Node optimises what runs once for each batch only after seconds of use, and soonest with few in flight.
+      // Warm up with few calls in flight. Batches are then small and frequent, so V8 optimises the per-batch code
+      // soonest.
       await warmUp(name, storeCase('', keys.puts(VALUE_BYTES), 10), options.firstWarmUpSeconds);
     }
     for (const each of cases) {
@@ -137,7 +144,7 @@ async function measureWarm(
   }
 }
 
-/** A new cluster for each turn, alone on the machine. */
+/** Runs the cases on a new cluster for each turn, with no other cluster running. */
 async function measureFresh(cases: readonly Case[], { options, signal, start, report }: Comparison): Promise<void> {
   const all = cases.map((each) => ({ each, runs: { synod: [] as Run[], etcd: [] as Run[] } }));
   for (const name of turns(options.pairs)) {
@@ -153,7 +160,7 @@ async function measureFresh(cases: readonly Case[], { options, signal, start, re
 
 function freshCases({ warmUpSeconds, node }: BenchOptions, signal: AbortSignal): Case[] {
   const idle = async (side: Side, seconds: number): Promise<Run> => {
-    // What a start leaves to do, such as compiling, is no part of idleness.
+    // Wait until startup work, such as JIT compilation, has finished, so that it does not count as idle load.
     await wait(2_000 * warmUpSeconds);
     const cores = watchCores(side);
     await wait(1_000 * seconds);
@@ -179,7 +186,10 @@ function storeCase(name: string, operation: Operation, pace: Pace): Case {
   return { name, run: metered((store, meter) => loads.storeLoad(store, operation, pace, meter)) };
 }
 
-/** Beside etcd's puts. One log for all runs; each run is checked from where the log ended before. */
+/**
+ * A case that compares Synod's native proposals with etcd's puts. All runs share one log, so each is verified from the
+ * slot at which it began.
+ */
 function nativeCase(name: string, load: typeof loads.streamLoad, keys: KeySpace): Case {
   const log = `bench-${name.toLowerCase()}`;
   const run: Case['run'] = async (side, seconds) => {
@@ -206,13 +216,16 @@ function listCase(name: string, keysInPage?: number): Case {
   };
 }
 
-/** `tool`: etcd's benchmark, if that is to make the puts. Its gets are all of one key, so it makes no other calls. */
+/**
+ * Returns the cases for warmed-up clusters. If `tool` (the path of etcd's benchmark) is given, it generates the puts.
+ * It is not used for gets, because it reads only a single key.
+ */
 function warmCases(keys: KeySpace, tool: string | undefined, signal: AbortSignal): Case[] {
   const putCase = (name: string, clients: number, valueBytes = VALUE_BYTES, count = 1): Case =>
     tool === undefined
       ? storeCase(name, keys.puts(valueBytes, count), clients)
       : toolCase(name, () => new EtcdBenchmark(tool, keys.size, { clients, valueBytes, count }, signal));
-  // Those that make a store larger come late.
+  // Cases that grow the store come last, so that they do not affect the others.
   return [
     ...[1_000, 100, 10, 1].map((clients) => putCase(`put ${clients}`, clients)),
     storeCase('steady', keys.puts(VALUE_BYTES), { perSecond: 150 }),
@@ -231,7 +244,10 @@ function warmCases(keys: KeySpace, tool: string | undefined, signal: AbortSignal
   ];
 }
 
-/** Each side has a benchmark of its own, which remembers how fast that side was. */
+/**
+ * A case that etcd's benchmark drives. Each side gets its own EtcdBenchmark, which sizes a run from that side's
+ * previous rate.
+ */
 function toolCase(name: string, create: () => EtcdBenchmark): Case {
   const benchmarks = new Map<Side, EtcdBenchmark>();
   const run: Case['run'] = async (side, seconds) =>
@@ -240,8 +256,8 @@ function toolCase(name: string, create: () => EtcdBenchmark): Case {
 }
 
 /**
- * Lets a load settle, and then measures it for some seconds, or until its first answer if that takes longer. The load
- * resolves with the reasons why the run does not count. `each`: how many things one of its answers stands for.
+ * Turns a load into a measured run: lets it settle, then measures for the given seconds, or until the first response if
+ * that takes longer. `load` resolves with its correctness failures. Each response counts as `each` operations.
  */
 function metered(load: (store: Store, meter: Meter) => Promise<readonly string[]>, each = 1): Case['run'] {
   return async (side, seconds) => {
@@ -267,7 +283,7 @@ function metered(load: (store: Store, meter: Meter) => Promise<readonly string[]
   };
 }
 
-/** Returns a function that says how many cores the members have kept busy since. */
+/** Returns a function that reports the average number of cores the members have used since this call. */
 function watchCores(side: Side): () => number {
   const [before, began] = [sumOver(side, cpuUsOf), performance.now()];
   return () => (sumOver(side, cpuUsOf) - before) / 1_000 / (performance.now() - began);

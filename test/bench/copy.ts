@@ -1,6 +1,6 @@
 /**
- * How long does a learner with an empty disk take until it has the state of a log, by applying all commands, and by a copy of the rows?
- * Two replicas on one disk, without processes and network: what is measured is the work, which a slow network makes longer.
+ * Compares two ways for an empty learner to obtain a log's state: applying every command, and copying another replica's
+ * rows. Both replicas are in this process and on one disk, so network time is not included.
  */
 import { join } from 'node:path';
 import { Batch } from '../../shared/base/batch.ts';
@@ -26,7 +26,7 @@ const CLIENT = '1'.repeat(32);
 const BALLOT = { round: 1, proposer: 1, incarnation: '1'.repeat(16), kind: 1 } as const;
 const COUNTERS = 10_000;
 const BATCH = 1_000;
-/** Brought to disk, and dropped, about as often as a learner at full load does. */
+/** Save and trim the replica once per this many batches, about as often as a learner does at full load. */
 const SAVED = 50;
 
 export async function measureCopy(folder: string, commands: number, say: (line: string) => void): Promise<CopyResult> {

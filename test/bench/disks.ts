@@ -1,6 +1,6 @@
 /**
- * Do disks stay small under full load? Three kinds of logs are written at once, each with a limit on what is kept: plain values, a state
- * machine, and a store for clients of etcd.
+ * Checks that disk usage stays bounded under full load. It writes three kinds of logs at once, each with a retention
+ * limit: plain values, a state machine, and an etcd store.
  */
 import { readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
@@ -20,15 +20,15 @@ export interface DisksResult {
   readonly values: number;
   readonly commands: number;
   readonly puts: number;
-  /** Bytes on disk by member: the greatest size in each quarter of the run. */
+  /** For each member, its peak bytes on disk in each quarter of the run. */
   readonly rows: readonly { readonly member: string; readonly quarters: readonly number[] }[];
   readonly faults: readonly string[];
 }
 
-/** What learners are started with, so that the store is compacted. */
+/** The learner flags that make the store compact its history. */
 export const KEPT = ['--store-keep-revisions', '10000'];
 
-/** Of a log of plain values. */
+/** The retention limit for the log of plain values. */
 export const KEPT_BYTES = 64 * 1024 * 1024;
 
 const LOG = 'bench-disks';
@@ -110,7 +110,7 @@ export async function measureDisks(
   }
 }
 
-/** Calls `work` again and again, some at a time. Resolves with how often it succeeded. */
+/** Calls `work` repeatedly from LANES concurrent loops until `isOver`. Returns the number of successful calls. */
 async function repeat(
   isOver: () => boolean,
   faults: string[],
@@ -150,7 +150,7 @@ export function sizes(cluster: Cluster): Map<string, number> {
   return sized;
 }
 
-/** What a folder takes on disk, with all that is in it. Files may come and go meanwhile. */
+/** Returns the disk usage of a directory tree. Tolerates files that are deleted during the scan. */
 function sizeOf(folder: string): number {
   let bytes = 0;
   for (const entry of readdirSync(folder, { withFileTypes: true })) {

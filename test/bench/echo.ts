@@ -1,5 +1,6 @@
 /**
- * What @grpc/grpc-js alone can do: a bare server that takes the very messages of a proposer, and answers at once. Prints its port.
+ * The benchmark's baseline: a bare @grpc/grpc-js server that accepts a proposer's requests and responds at once. It
+ * runs as a child process, and sends its port to the parent.
  */
 import { Server, ServerCredentials } from '@grpc/grpc-js';
 import type { ServerDuplexStream, ServerUnaryCall, sendUnaryData } from '@grpc/grpc-js';
@@ -63,7 +64,7 @@ server.addService(
         stream.end();
       });
       stream.on('error', () => {
-        // The client is gone.
+        // Ignore the error: the client has disconnected.
       });
     },
   },

@@ -1,4 +1,4 @@
-/** Puts by etcd's own `tools/benchmark`, which shares no code with Synod. */
+/** Generates puts with etcd's own `tools/benchmark`, which shares no code with Synod. */
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import { SynodError } from '../../shared/base/errors.ts';
@@ -11,7 +11,7 @@ import { checkRevisions, revisionAt } from './versions.ts';
 export interface Puts {
   readonly clients: number;
   readonly valueBytes: number;
-  /** Above 1, each call is a `Txn` of that many puts. */
+  /** The number of puts per call. Above 1, each call is a `Txn`. */
   readonly count: number;
 }
 
@@ -20,12 +20,12 @@ interface Report extends Run {
   readonly perSecond: number;
 }
 
-/** A run is planned this much longer than it has to be, because its rate is known only from the run before. */
+/** A run gets this factor more calls than it should need, because its rate is only estimated from the previous run. */
 const MARGIN = 1.25;
-/** The tool waits for ever for a member that is gone. */
+/** The timeout of one run. The tool itself would wait forever for a dead member. */
 const RUN_MS_MAX = 600_000;
 
-/** One load on one cluster. */
+/** Runs one kind of load against one cluster, and remembers the last rate. */
 export class EtcdBenchmark {
   readonly #program: string;
   readonly #keys: number;
@@ -40,7 +40,10 @@ export class EtcdBenchmark {
     this.#signal = signal;
   }
 
-  /** The tool takes a number of calls, and no time. So a run that ends too soon is dropped, and made again with more calls. */
+  /**
+   * Runs the load for at least `seconds`. The tool takes a number of calls rather than a duration, so a run that ends
+   * too soon is discarded and repeated with more calls.
+   */
   async run(store: Store, seconds: number): Promise<Run> {
     for (;;) {
       const total = Math.max(2 * this.#puts.clients, Math.ceil(MARGIN * seconds * this.#perSecond));
@@ -52,7 +55,7 @@ export class EtcdBenchmark {
     }
   }
 
-  /** Returns what the tool has printed. Each of its connections calls all members in turn. */
+  /** Runs the tool and returns its output. Each of its connections rotates through all members. */
   async #execute({ addresses, tls }: Store, total: number): Promise<string> {
     const { clients, valueBytes, count } = this.#puts;
     const flags = {
@@ -73,7 +76,10 @@ export class EtcdBenchmark {
   }
 }
 
-/** Throws if the text has neither figures nor errors. The tool leaves out the percentiles that it has too few calls for. */
+/**
+ * Parses the tool's output. Throws if it has neither a summary nor errors. Percentiles that the tool omits for too few
+ * calls are NaN.
+ */
 export function parseReport(text: string): Report {
   const numberAfter = (label: string): number | undefined => {
     const found = new RegExp(String.raw`^\s*${label}\s+(\d[\d.e+-]*)`, 'm').exec(text);

@@ -1,4 +1,7 @@
-/** How long a log stands still when its leader is killed: from kill -9 to the first answer to a proposal begun after it. */
+/**
+ * Measures failover time: from `kill -9` of a log's leader to the first response to a proposal that was sent after the
+ * kill.
+ */
 import { ClientError, connect } from '../../shared/client/index.ts';
 import { median } from './histogram.ts';
 import { makeValue } from './messages.ts';
@@ -24,7 +27,7 @@ export async function measureFailover(target: Target, rounds: number, say: (line
   const gapsMs: number[] = [];
   let counter = 0;
   let stopping = false;
-  /** Called with the begin of every proposal that was answered. */
+  /** Called for each successful proposal, with the time at which it was sent. */
   let onAnswer: (beganMs: number) => void = () => undefined;
   const lane = async (): Promise<void> => {
     while (!stopping) {
@@ -40,7 +43,7 @@ export async function measureFailover(target: Target, rounds: number, say: (line
     }
   };
   const lanes = Promise.all(Array.from({ length: LANES }, lane));
-  // Its failure is met below, where the lanes are waited for.
+  // Avoid an unhandled rejection. The error is thrown below, where `lanes` is awaited.
   lanes.catch(() => undefined);
   try {
     for (let round = 1; round <= rounds; round++) {
@@ -68,7 +71,7 @@ async function killOnce(
     if (performance.now() > end) throw new Error(`nobody led ${log} within ${String(GAP_MS_MAX)} ms`);
     await wait(20);
   }
-  // The log runs steadily before its leader dies.
+  // Let the load reach a steady state before killing the leader.
   await wait(500);
   const killed = performance.now();
   const answered = new Promise<number>((resolve, reject) => {

@@ -1,6 +1,7 @@
 /**
- * `npm run bench -- fast`: what Fast Paxos saves where nobody competes, and what it costs where many do. All messages between roles are
- * held for a fixed time each way; clients stand beside their proposers, one to each, with one proposal under way.
+ * `npm run bench -- fast` measures what Fast Paxos saves without contention, and what it costs under contention. Every
+ * message between roles gets a fixed delay. Each client uses its own proposer, without delay, and has one proposal in
+ * flight.
  */
 import { join } from 'node:path';
 import { startCluster } from '../../services/local/cluster.ts';
@@ -25,7 +26,7 @@ const OPEN_MS = 60_000;
 
 export type Mode = 'coordinated' | 'classic' | 'automatic' | 'multi';
 
-/** What each line of the plot is, and how its proposers are set. */
+/** For each mode, its title in the plot and the flags of its proposers. */
 export const MODES: Readonly<Record<Mode, { readonly title: string; readonly settings: readonly string[] }>> = {
   coordinated: {
     title: 'FAST, coordinated recovery',
@@ -50,7 +51,7 @@ export interface Contention {
   readonly proposers: number;
   readonly perSecond: number;
   readonly all: Latency;
-  /** By the way of the answer; Multi-Paxos has none. */
+  /** Latencies by the path on which a proposal was chosen. Empty for Multi-Paxos. */
   readonly paths: Readonly<Record<'fast' | 'recovered' | 'classic', Latency>>;
   /** Share of the proposals that collided. */
   readonly collided: number;
@@ -60,11 +61,14 @@ export interface Contention {
 export interface FastResult {
   readonly delayMs: number;
   readonly acceptors: number;
-  /** One client at a proposer that does not lead, nobody else. Medians of blocks that took turns. */
+  /**
+   * The uncontended case: one client at a proposer that is not the leader. The two protocols are measured in
+   * alternating blocks.
+   */
   readonly alone: {
     readonly fast: Latency;
     readonly multi: Latency;
-    /** Of the medians, block by block. */
+    /** For each block, the median latency of Fast Paxos divided by that of Multi-Paxos. */
     readonly ratios: readonly number[];
     readonly medianRatio: number;
     readonly faults: readonly string[];
@@ -99,7 +103,7 @@ export async function measureFast(
   return { delayMs: DELAY_MS, acceptors: ACCEPTORS, alone, contention };
 }
 
-/** Starts a cluster whose messages are held, runs, and stops it. */
+/** Starts a cluster with delayed messages, calls `run`, and stops the cluster. */
 async function withCluster<T>(
   folder: string,
   name: string,
@@ -127,7 +131,7 @@ async function withCluster<T>(
   }
 }
 
-/** Every message between roles is held on its way, by its sender. */
+/** Injects a delay into every message between roles, at its sender. */
 async function hold({ cluster }: Target): Promise<void> {
   const peers = (['acceptor', 'proposer', 'learner'] as const).map((role) => ({ role, id: undefined }));
   const action = { kind: 'delay', ms: DELAY_MS, jitterMs: 0 } as const;
@@ -149,14 +153,14 @@ async function measureAlone(
     await logs.multi.lead();
     await logs.fast.open();
     say('Warming up …');
-    // Both ways have run long enough that their code is compiled.
+    // Run both protocols until the JIT has compiled their code.
     const warm = performance.now() + options.warmUpSeconds * 1_000;
     while (performance.now() < warm) for (const way of ['multi', 'fast'] as const) await logs[way].propose(way);
     const whole = { multi: new Histogram(), fast: new Histogram() };
     const ratios: number[] = [];
     for (let block = 0; block < BLOCKS; block++) {
       const middle = { multi: 0, fast: 0 };
-      // The order changes each time, so that what drifts hurts both alike.
+      // Alternate the order, so that drift in the machine's speed affects both protocols equally.
       for (const way of block % 2 === 0 ? (['multi', 'fast'] as const) : (['fast', 'multi'] as const)) {
         const times = new Histogram();
         const end = performance.now() + (options.seconds * 1_000) / BLOCKS;
@@ -187,7 +191,7 @@ async function measureAlone(
   }
 }
 
-/** A log and one client of it, beside a proposer that does not lead it. */
+/** One client of one log, which makes one proposal at a time through a chosen proposer. */
 class Lane {
   readonly #target: Target;
   readonly #log: string;
@@ -202,14 +206,16 @@ class Lane {
     this.#worker = worker;
   }
 
-  /** Uses this proposer from now on. */
+  /** Sends all further proposals to this proposer. */
   beside(proposer: number): void {
     this.#client?.close();
     const address = this.#target.cluster.addresses('proposer')[proposer - 1] as string;
     this.#client = connect({ proposers: [address], timeoutMs: CALL_MS });
   }
 
-  /** Has the log led, and stands beside a proposer that does not lead it. Resolves to who leads. */
+  /**
+   * Makes sure that the log has a leader, then switches to a proposer that is not the leader. Returns the leader's id.
+   */
   async lead(): Promise<number> {
     this.beside(1);
     await this.propose('multi');
@@ -220,7 +226,7 @@ class Lane {
     return leader;
   }
 
-  /** Has the log led first, so that its leader opens it at a fast ballot of its own; resolves to who that is. */
+  /** Like `lead`, and then proposes until the leader has opened a fast ballot. Returns the leader's id. */
   async open(): Promise<number> {
     const leader = await this.lead();
     const end = performance.now() + OPEN_MS;
@@ -281,11 +287,11 @@ async function measureContention(
   try {
     const protocol = mode === 'multi' ? 'multi' : 'fast';
     const leader = mode === 'multi' ? await first.lead() : await first.open();
-    // Who leads, or opened the log, takes part last: with fewer than all, everybody is away from it.
+    // Assign the leader last, so that clients use only other proposers unless all proposers are needed.
     const all = Array.from({ length: PROPOSERS }, (_, at) => at + 1);
     const order = [...all.filter((id) => id !== leader), leader];
     for (const [at, lane] of lanes.entries()) lane.beside(order[at] ?? 1);
-    // Sessions are opened before anything is measured.
+    // Propose once from each lane, so that its session is open before the measurement.
     await Promise.all(lanes.map((lane) => lane.propose(protocol)));
     const paths = { fast: new Histogram(), recovered: new Histogram(), classic: new Histogram() };
     const whole = new Histogram();

@@ -1,4 +1,7 @@
-/** A process that follows the traces of all roles, as `synodctl trace` does, and says at the end what came. */
+/**
+ * A child process that follows the traces of all roles, as `synodctl trace` does. When told to stop, it reports how
+ * many events it received.
+ */
 import { mergeTraces } from '../../shared/client/trace.ts';
 
 export interface Followed {

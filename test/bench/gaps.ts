@@ -1,16 +1,18 @@
 /**
- * How long Synod and etcd acknowledge no write after their leader has died. Both run with default settings and sync their disks.
+ * Measures the gap in acknowledged writes after the leader dies, for Synod and for etcd. Both use default settings and
+ * sync their disks.
  *
- * The client begins a put every 5 ms, at the surviving members in turn, and does not wait for the one before. So a put that is lost with
- * the leader delays no other, and the gap is the cluster's, not a time-out of the client. The gap lasts from the signal to the first answer to
- * a put that was begun after it.
+ * The client sends a put every 5 ms, rotating through the surviving members, without waiting for earlier puts. A put
+ * that is lost with the leader therefore delays no other, and the gap reflects the cluster rather than a client
+ * timeout. The gap lasts from the signal to the first response to a put that was sent after it.
  *
- * A leader is `killed` with SIGKILL: its kernel closes its connections and refuses new ones. It has `vanished` after SIGSTOP, which needs no
- * root: its connections stay open, and nothing more comes over them. Unlike a host that is gone, its kernel still acknowledges packets and
- * accepts connections. Both sides detect a dead leader by missing heartbeats, which are missing either way.
+ * A leader is `killed` with SIGKILL: the kernel closes its connections and refuses new ones. A leader has `vanished`
+ * after SIGSTOP, which needs no root: its connections stay open but silent. Unlike with a dead host, the kernel still
+ * acknowledges packets and accepts connections. That does not matter, because both systems detect a dead leader by
+ * missing heartbeats.
  *
- * etcd loses its leading member. Synod loses the leading proposer, or all that one of three hosts holds, which is that
- * proposer, a learner and an acceptor.
+ * etcd loses its leading member. Synod loses either the leading proposer alone, or one of three hosts: that proposer, a
+ * learner and an acceptor.
  */
 import { securedBy } from '../../shared/client/tls.ts';
 import { connect } from '../../shared/rpc/connection.ts';
@@ -26,21 +28,28 @@ export type Death = 'killed' | 'vanished';
 export interface Round {
   readonly death: Death;
   readonly isWholeHost: boolean;
-  /** Of the keys that are put; no key has it yet. */
+  /** The prefix of the keys to put. No existing key may have it. */
   readonly prefix: string;
   readonly signal: AbortSignal;
 }
 
 const SIGNALS = { killed: 'SIGKILL', vanished: 'SIGSTOP' } as const;
 const PUT_EVERY_MS = 5;
-/** How long puts are answered before the leader dies. A random part is added, so that it dies at any time between two heartbeats. */
+/**
+ * How long the load runs before the leader dies. The random part makes the death fall anywhere between two heartbeats.
+ */
 const STEADY_MS = { least: 1_000, random: 100 };
-/** For a put, and for a leader. It only ends what hangs: a slow answer is an answer. */
+/**
+ * The timeout for a put and for finding a leader. It is long so that slow responses are measured rather than dropped.
+ */
 const WAIT_MS_MAX = 120_000;
 const PUT = { timeoutMs: WAIT_MS_MAX };
 const VALUE = new Uint8Array(64).fill(0x61);
 
-/** One death, after which the cluster is whole again. If it throws, as after an abort, the victim stays dead. */
+/**
+ * Kills the leader once, measures the gap, and restarts the victim. If this throws, for example after an abort, the
+ * victim is not restarted.
+ */
 export async function measureGap(
   side: Side,
   { death, isWholeHost, prefix, signal }: Round,
@@ -60,7 +69,8 @@ export async function measureGap(
     ms = await step(writer.answered());
   } finally {
     writer.stop();
-    // A stopped process hears no request to end. And Ctrl-C has ended the other members of etcd, so a new one would find no quorum.
+    // Use SIGKILL, because a stopped process does not react to SIGTERM. Do not restart here: after Ctrl-C the other
+    // etcd members have exited, so a restarted one would wait for a quorum.
     victim?.signal('SIGKILL');
   }
   await victim.restart();
@@ -95,12 +105,15 @@ class Writer {
     }, PUT_EVERY_MS);
   }
 
-  /** No more puts go to this member. */
+  /** Stops sending puts to this member. */
   avoid(address: string | undefined): void {
     this.#used = this.#all.filter((member) => member.address !== address);
   }
 
-  /** Waits until every member has answered a put that was begun from now on. Resolves with the milliseconds until the first one did. */
+  /**
+   * Waits until every member in use has answered a put sent after this call. Returns the milliseconds until the first
+   * such response.
+   */
   answered(): Promise<number> {
     const since = performance.now();
     const silent = new Set(this.#used);
@@ -134,7 +147,7 @@ class Writer {
         this.acknowledged.push(key);
         this.#onAnswer(member, beganAt);
       },
-      // Its outcome is unknown, and the next put is on its way already.
+      // Ignore a failed put. Its outcome is unknown, so its key is not checked, and later puts continue.
       () => undefined,
     );
   }

@@ -1,6 +1,8 @@
-/** Times in buckets that grow by two per cent: bounded memory, and exact enough for percentiles of any number of samples. */
+/**
+ * A latency histogram in which each bucket is 2% wider than the last. Its memory is fixed, however many samples it has.
+ */
 const GROWTH = Math.log(1.02);
-/** The least time that is told apart, in milliseconds. */
+/** The histogram's resolution: all times below this share the first bucket. */
 const LEAST_MS = 0.001;
 const BUCKETS = 1_000;
 
@@ -45,7 +47,7 @@ export class Histogram {
     return this.#count === 0 ? 0 : this.#sumMs / this.#count;
   }
 
-  /** The time below which the given part of the samples lies, as the upper end of its bucket. */
+  /** Returns a percentile, rounded up to the end of its bucket. `part` is a fraction, such as 0.99. */
   percentileMs(part: number): number {
     let left = Math.ceil(this.#count * part);
     for (let at = 0; at < BUCKETS; at++) {
@@ -56,7 +58,7 @@ export class Histogram {
   }
 }
 
-/** 0 for no values. */
+/** Returns the median, or 0 for an empty list. */
 export function median(values: readonly number[]): number {
   const sorted = [...values].sort((a, b) => a - b);
   const [low = 0, high = 0] = [sorted[Math.floor((sorted.length - 1) / 2)], sorted[Math.ceil((sorted.length - 1) / 2)]];

@@ -1,4 +1,7 @@
-/** The keys of `bench compare`, and calls that pick among them at random. They are far more than a cache holds. */
+/**
+ * The key space of `bench compare`, and operations on random keys in it. By default it has far more keys than a cache
+ * holds.
+ */
 import { randomBytes } from 'node:crypto';
 import { KVService, PutRequest, RangeRequest } from '../../shared/wire/gen-store/etcd/rpc.ts';
 import type { Request } from './load-connection.ts';
@@ -10,17 +13,20 @@ export const KEY_BYTES = 40;
 export const VALUE_BYTES = 256;
 
 const KEYS_IN_TXN = 100;
-/** The versions of every 64th key are checked. Those keys have the same first byte, so one short range reads them. */
+/**
+ * Only every 64th key has its version checked. Those keys share their first byte, so one short range request reads them
+ * all.
+ */
 const CHECK_EVERY = 64;
 
-/** The key that etcd's `tools/benchmark` has for a number: a signed varint, padded with zeros. */
+/** Encodes a key number as etcd's `tools/benchmark` does: a signed varint, padded with zeros. */
 export function keyOf(number: number): Buffer {
   const key = Buffer.alloc(KEY_BYTES);
   writeKey(key, 0, number);
   return key;
 }
 
-/** The place must hold zeros. */
+/** Writes a key at `offset`. The buffer must already contain zeros there, for the padding. */
 function writeKey(bytes: Buffer, offset: number, number: number): void {
   let [rest, at] = [2 * number, offset];
   for (; rest >= 0x80; rest >>>= 7) bytes[at++] = 0x80 | (rest & 0x7f);
@@ -48,7 +54,7 @@ export class KeySpace {
     await callAll(store, txns, 20);
   }
 
-  /** With a `count` above 1, each call is a `Txn` of that many puts. */
+  /** Returns an operation that puts random keys. If `count` is above 1, each call is a `Txn` of that many puts. */
   puts(valueBytes: number, count = 1): Operation {
     const value = randomBytes(valueBytes);
     const build = templateOf(count, (keys) =>
@@ -59,7 +65,7 @@ export class KeySpace {
     return this.#writing(count, build);
   }
 
-  /** Each call compares a key's `mod_revision`, and puts 4 KB. */
+  /** Returns an operation in which each call compares a key's `mod_revision` and puts 4 KB. */
   updates(): Operation {
     return this.#writing(1, ([number = 0]) => updateOf(keyOf(number)));
   }
@@ -93,7 +99,10 @@ export class KeySpace {
   }
 }
 
-/** Whether the answer to a get has just this key. Of the value only the length is known, since etcd's tool draws its own. */
+/**
+ * Whether a get's response contains exactly this key. Only the value's length is checked, because etcd's tool writes
+ * its own random values.
+ */
 function hasOnly(answer: Buffer, key: Buffer): boolean {
   const [found, ...more] = KVService.range.responseDeserialize(answer).kvs;
   return found !== undefined && more.length === 0 && key.equals(found.key) && found.value.length === VALUE_BYTES;

@@ -1,6 +1,6 @@
 /**
- * How a member carries a large store, for Synod and for etcd with the same data: the cost of a put as the store grows, the member's
- * memory, and how long it takes to serve again after a kill. Synod also starts a learner with an empty disk.
+ * Measures how Synod and etcd cope with the same large store: the cost of a put as the store grows, a member's memory,
+ * and the time to serve again after a kill. For Synod it also times the start of a learner with an empty disk.
  */
 import { hash, randomBytes } from 'node:crypto';
 import { mkdtempSync, rmSync } from 'node:fs';
@@ -15,7 +15,9 @@ import { at, CALL, etcdProgram, startEtcd, startSynod } from './sides.ts';
 import type { Started } from './sides.ts';
 import { unlessAborted, wait } from './workers.ts';
 
-/** The keys are written in this many equal parts. The first one warms the members up, and the second is compared with the last. */
+/**
+ * The keys are written in this many equal parts. The first part is a warm-up, and the second is compared with the last.
+ */
 const PARTS = 30;
 const TXN = { keysMax: 100, bytesMax: 100_000, inFlight: 20 };
 const WAIT_MS_MAX = 1_200_000;
@@ -28,7 +30,7 @@ interface Member {
   readonly restart: () => Promise<unknown>;
 }
 
-/** Returns a line for each side. */
+/** Measures each side, and returns one line of results for each. */
 export async function measureKeys(
   folder: string,
   options: BenchOptions,
@@ -60,7 +62,7 @@ async function measure(side: Started<Cluster>, { to: keys, valueBytes }: BenchOp
       costs.push(await write(side, from, below, valueBytes));
     }
   });
-  // What was written last is still being saved.
+  // Wait until the last writes have been saved, before measuring memory.
   await wait(10_000);
   const memory = Math.max(...side.pids().map((pid) => usageOf(pid).anonymousBytes));
   const member = side.cluster === undefined ? await etcdMember(side) : learnerOf(side.cluster, 1);
@@ -77,7 +79,7 @@ async function measure(side: Started<Cluster>, { to: keys, valueBytes }: BenchOp
   return figures.join('; ');
 }
 
-/** Writes new keys, and returns the processor time of all members for one of them, in microseconds. */
+/** Writes new keys, and returns all members' CPU time per key, in microseconds. */
 async function write(side: Started, from: number, below: number, valueBytes: number): Promise<number> {
   const used = (): number => side.pids().reduce<number>((sum, pid) => sum + cpuUsOf(pid), 0);
   const count = Math.max(1, Math.min(TXN.keysMax, Math.floor(TXN.bytesMax / valueBytes)));
@@ -94,14 +96,17 @@ async function write(side: Started, from: number, below: number, valueBytes: num
   return (used() - before) / (below - from);
 }
 
-/** The time from the start of a member until it answers a linearizable read. Throws unless it then has all keys. */
+/**
+ * Kills and restarts a member, and returns the time from its start until it answers a linearizable read. Throws if it
+ * then lacks any keys.
+ */
 async function secondsToServe({ address, kill, restart }: Member, keys: number): Promise<number> {
   const count = async (request: Partial<RangeRequest>): Promise<number> => {
     const asked = RangeRequest.fromPartial({ ...request, countOnly: true });
     return Number((await at(address, undefined, (member) => member.unary(KVService.range, asked, CALL))).count);
   };
   await kill();
-  // The others elect a leader meanwhile, which is no part of a start.
+  // Give the other members time to elect a leader, so that the election does not count as startup time.
   await wait(3_000);
   const seconds = await secondsOf(async () => {
     await restart();
@@ -127,7 +132,7 @@ async function etcdMember(side: Started): Promise<Member> {
   return { address, kill: async () => signal('SIGKILL'), restart };
 }
 
-/** The keys have 50 bytes, and come in no order. */
+/** Returns a key of 50 bytes. Keys are hashed, so that they are inserted in random order. */
 function keyOf(number: number): Buffer {
   return Buffer.from(`/registry/${hash('sha1', String(number))}`);
 }

@@ -1,6 +1,6 @@
 /**
- * One connection that keeps calls in flight and costs next to nothing, so that what is measured is the server. It sends what grpc-go sends:
- * fields are kept in the server's table, and each call has another deadline.
+ * A minimal gRPC client connection that keeps calls in flight at almost no CPU cost, so that benchmarks measure the
+ * server. It imitates grpc-go: header fields go into the HPACK dynamic table, and every call has a different deadline.
  */
 import { connect } from 'node:net';
 import type { Socket } from 'node:net';
@@ -13,25 +13,25 @@ import { wait } from './workers.ts';
 export interface Load {
   readonly port: number;
   readonly isTls: boolean;
-  /** With TLS: the certificate that it shows. Default: none. */
+  /** The client certificate to present with TLS. Default: none. */
   readonly secureContext?: SecureContext | undefined;
-  /** One call with many messages, each of which is answered by one. */
+  /** If true, the load is one streaming call with one response per message. Otherwise it consists of unary calls. */
   readonly isStream: boolean;
-  /** Calls in flight; of a stream, messages. */
+  /** The number of calls in flight, or of messages for a stream. */
   readonly inFlight: number;
-  /** Calls or messages in all. Default: no limit. */
+  /** The total number of calls or messages. Default: no limit. */
   readonly calls?: number;
-  /** The call or message with this number, from 0. */
+  /** Returns the request with this number, counted from 0. */
   readonly request: (number: number) => Request;
-  /** Called for each answer; calls of one connection may be answered in another order. */
+  /** Called for each response, with its request's number. Responses may arrive out of order. */
   readonly onAnswer?: (number: number) => void;
-  /** Called, in place of `onAnswer`, for each call that ends with an error. Default: that ends the load. */
+  /** Called instead of `onAnswer` for each call that fails. If omitted, a failure ends the load. */
   readonly onFailure?: (failure: Failure) => void;
-  /** Called with the message of every 101st answer, from the first on, without gRPC's head. */
+  /** Called with every 101st response, starting with the first. The message comes without gRPC's five-byte prefix. */
   readonly onSample?: (number: number, message: Buffer) => void;
 }
 
-/** Of a call at Synod's server, which writes a status as plain text. */
+/** A failed call. Only failures from Synod's server can be parsed, because it does not Huffman-encode its trailers. */
 export interface Failure {
   readonly code: number;
   readonly outcome: string | undefined;
@@ -39,26 +39,29 @@ export interface Failure {
 }
 
 export interface Request {
-  /** Of the method. */
+  /** The gRPC method's path. */
   readonly path: string;
-  /** With the head that gRPC puts before it. */
+  /** The encoded message, including gRPC's five-byte prefix. */
   readonly framed: Buffer;
 }
 
-/** `:status: 200`, as all servers write it. */
+/** The HPACK encoding of `:status: 200`, which all servers use. */
 const SUCCESS = 0x88;
 const TABLE_BYTES = 4_096;
 const STATIC_COUNT = 61;
 const WINDOW_MAX = 2 ** 31 - 1;
-/** The connection's window is opened again after so many bytes. */
+/** Send a WINDOW_UPDATE after receiving this many bytes. */
 const CREDIT_BYTES = 2 ** 28;
-/** A prime, so that the samples meet every call of a load that goes round. */
+/**
+ * The sampling interval. It is prime, so that a load that cycles through a list of calls eventually has each of them
+ * sampled.
+ */
 const SAMPLE_EVERY = 101;
 const MESSAGE_HEAD_BYTES = 5;
-/** It only ends what hangs. */
+/** A timeout that only a hung server reaches. */
 const ANSWER_MS_MAX = 120_000;
 
-/** What of a call is not sent yet. */
+/** The part of a call's request that is not sent yet, with its stream's flow-control window. */
 interface Upload {
   readonly stream: number;
   window: number;
@@ -66,7 +69,7 @@ interface Upload {
 }
 
 export class LoadConnection {
-  /** Calls that were begun, and answers so far; of a stream, messages. */
+  /** The number of calls sent and of responses received. For a stream, these count messages. */
   begun = 0;
   answers = 0;
   readonly #load: Load;
@@ -78,19 +81,22 @@ export class LoadConnection {
   #added = 0;
   #isStopped = false;
   #isOver = false;
-  /** What the server takes: on the connection, and on a new call. */
+  /** The server's flow-control windows: what is left of the connection's, and the initial one of a new call. */
   #window = WINDOW_BYTES;
   #callWindow = WINDOW_BYTES;
   #uploads = new Map<number, Upload>();
-  /** The server resets a call that it ends before the request is complete. */
+  /**
+   * Streams whose call has failed. A reset is expected for these, if the server failed the call before its request was
+   * complete.
+   */
   readonly #failed = new Set<number>();
   #received = 0;
   readonly #messages = new MessageEnds();
-  /** What has come so far of the answers that are samples, by their numbers. */
+  /** The pieces received so far of the sampled responses, by request number. */
   readonly #samples = new Map<number, Buffer[]>();
   readonly #onEnd: (error: Error) => void;
 
-  /** `onEnd`: the server refused a call, or ended the connection. */
+  /** Connects and starts the load. `onEnd` is called if the server refuses a call or closes the connection. */
   constructor(load: Load, onEnd: (error: Error) => void) {
     this.#load = load;
     this.#onEnd = onEnd;
@@ -115,14 +121,14 @@ export class LoadConnection {
     this.#flush();
   }
 
-  /** Begins so many calls now, beyond the limit `calls`. With a limit of 0, the caller sets the pace. */
+  /** Starts `count` more calls now, on top of the limit `calls`. With `calls: 0`, this lets the caller set the pace. */
   add(count: number): void {
     this.#added += count;
     for (let i = 0; i < count; i++) this.#next();
     this.#flush();
   }
 
-  /** Begins nothing more. What is in flight is still answered. */
+  /** Stops starting new calls. Calls in flight still complete. */
   stop(): void {
     this.#isStopped = true;
   }
@@ -132,7 +138,7 @@ export class LoadConnection {
     this.#socket.destroy();
   }
 
-  /** Another call, or another message of the stream. */
+  /** Sends the next call, or the stream's next message. */
   #next(): void {
     const { isStream, calls = Infinity, request } = this.#load;
     if (this.#isStopped || this.begun >= calls + this.#added) return;
@@ -228,7 +234,8 @@ export class LoadConnection {
       onFailure?.(failure);
       return this.#next();
     }
-    // Where the first headers are the last ones, there was no answer but a status.
+    // If the final header block begins with `:status`, this is a trailers-only response, which has no message and means
+    // an error.
     if (headers[0] === SUCCESS || this.#load.isStream || this.#uploads.has(stream)) {
       this.#onEnd(new Error(`the server refused a call: ${headers.toString('latin1').replaceAll(/[^ -~]+/g, ' ')}`));
       return;
@@ -267,7 +274,7 @@ export class LoadConnection {
   }
 }
 
-/** Resolves when each connection has got an answer. Throws after 120 s. */
+/** Waits until every connection has received a response. Throws after 120 s. */
 export async function allWork(all: readonly LoadConnection[]): Promise<void> {
   await eventually('each connection gets an answer', () => all.every(({ answers }) => answers > 0), ANSWER_MS_MAX);
 }
@@ -300,13 +307,16 @@ function grant(stream: number, bytes: number): Buffer {
   return frame(FRAME.window, 0, stream, payload);
 }
 
-/** Finds where the messages of a stream end, whatever the frames are that bring them. */
+/** Finds the boundaries of gRPC messages in a stream, regardless of how they are split into frames. */
 class MessageEnds {
   readonly #head = Buffer.alloc(MESSAGE_HEAD_BYTES);
   #headBytes = 0;
   #left = 0;
 
-  /** Reads on to the end of a message, and returns the offset behind it. Undefined if the bytes end before. */
+  /**
+   * Consumes bytes up to the end of the current message, and returns the offset after it, or undefined if the message
+   * continues.
+   */
   nextIn(bytes: Buffer, from: number): number | undefined {
     for (let at = from; at < bytes.length;) {
       if (this.#headBytes < this.#head.length) {
@@ -326,18 +336,18 @@ class MessageEnds {
   }
 }
 
-/** The header blocks of calls, as an encoder writes them that keeps every field in the table (RFC 7541, section 6.2.1). */
+/** Encodes the header blocks of calls, adding every field to the dynamic table (RFC 7541, section 6.2.1). */
 class RequestHeaders {
   readonly #first: string;
   readonly #fields: readonly (readonly [name: string, value: string])[];
-  /** Bytes and number of all fields that were ever kept. */
+  /** The total size and number of all fields ever added to the dynamic table. */
   #bytes = 0;
   #count = 0;
-  /** The same when each field was kept last, by its value, which no other field has; undefined before that. */
+  /** The totals at the time when each field was last added. The key is the field's value, which is unique. */
   readonly #keptAt = new Map<string, { readonly bytes: number; readonly count: number }>();
 
   constructor(isTls: boolean) {
-    // :method POST and :scheme, from the constant table.
+    // `:method: POST` and `:scheme` come from the static table.
     this.#first = String.fromCharCode(0x83, isTls ? 0x87 : 0x86);
     this.#fields = [
       [':authority', '127.0.0.1'],
@@ -348,7 +358,7 @@ class RequestHeaders {
   }
 
   next(path: string): Buffer {
-    // As text, one character for each byte: that saves a buffer for each field.
+    // Build the block as a latin1 string, to avoid allocating a buffer for each field.
     let block = this.#first + this.#field(':path', path);
     for (const [name, value] of this.#fields) block += this.#field(name, value);
     block += this.#keep('grpc-timeout', `${29_000_000 + Math.floor(Math.random() * 999_999)}u`);
@@ -373,12 +383,14 @@ class RequestHeaders {
 }
 
 export interface Cost {
-  /** Microseconds of processor time for each answer. */
+  /** The server's CPU time per response, in microseconds. */
   readonly us: number;
   readonly perSecond: number;
 }
 
-/** Loads a server from several connections. `cpuUs`: the processor time that it has used so far, in microseconds. */
+/**
+ * Loads a server from several connections and measures its cost. `cpuUs` returns the server's total CPU time so far.
+ */
 export async function underLoad(
   load: Load,
   connections: number,

@@ -1,4 +1,4 @@
-/** The loads of `bench compare` and `bench memory`. Each one checks afterwards that what was acknowledged is there. */
+/** The loads of `bench compare` and `bench memory`. After each load, the acknowledged writes are verified. */
 import { readFileSync } from 'node:fs';
 import { createSecureContext } from 'node:tls';
 import { portOf } from '../../services/local/layout.ts';
@@ -28,31 +28,34 @@ import type { Store } from './sides.ts';
 import type { Claimed } from './target.ts';
 import { checkRevisions, checkVersions, revisionAt, versionsAt } from './versions.ts';
 
-/** Watches a load, and decides how long it runs. */
+/** Observes a load's responses, and decides how long the load runs. */
 export interface Meter {
   /** Called for each answer, with its latency in milliseconds. */
   answered(ms: number): void;
-  /** Called once the load runs. The load ends when this resolves. */
+  /** Called once the load is running. The load ends when the promise resolves. */
   hold(): Promise<void>;
 }
 
-/** Calls of etcd's API. */
+/** A generator of calls to etcd's API. */
 export interface Operation {
   readonly isStream?: boolean;
   /** The keys whose versions are checked. */
   readonly checked: readonly string[];
-  /** The call with this number on this connection. */
+  /** Returns the call with this number for this connection. */
   readonly next: (connection: number, number: number) => Call;
 }
 
 export interface Call extends Request {
-  /** Only if it writes: the indexes in `checked` of the keys that it changes. */
+  /** Set only for writes: the indexes in `checked` of the keys that the call changes. */
   readonly puts?: readonly number[];
-  /** Judges the message of an answer. It is asked about a sample of them. */
+  /** Checks a response. Only a sample of the responses is checked. */
   readonly isRight?: (answer: Buffer) => boolean;
 }
 
-/** Calls in flight, of all connections together: at most CONNECTIONS, or a multiple of that. Or a steady rate. */
+/**
+ * Either a steady rate, or the total number of calls in flight. That number must be at most CONNECTIONS, or a multiple
+ * of it.
+ */
 export type Pace = number | { readonly perSecond: number };
 
 export const KEYS = 1_000;
@@ -60,10 +63,10 @@ export const CONNECTIONS = 10;
 export const WATCHERS = 1_000;
 
 const LEASES = 20_000;
-/** A steady load looks so often for calls that are due. */
+/** How often a load with a steady rate sends the calls that are due. */
 const PACE_MS = 2;
 const LEASE_SECONDS = 36_000n;
-/** After that, an event counts as lost. */
+/** A watch event that takes longer than this counts as lost. */
 const EVENT_MS_MAX = 30_000;
 const VALUE = Buffer.alloc(64, 'a');
 const numbers = Array.from({ length: KEYS }, (_, i) => i);
@@ -104,8 +107,8 @@ export function putAll(keys: readonly Buffer[], value: Buffer = VALUE): Request 
 }
 
 /**
- * As Kubernetes updates an object: compare its `mod_revision`, then put it, or else read it. It compares with 0, and
- * not with the last revision, so that the generator need not decode each answer.
+ * Builds an update in the style of Kubernetes: compare the key's `mod_revision`, then put it, or else read it. The
+ * comparison is with 0 rather than the last revision, so that the generator need not decode each response.
  */
 export function updateOf(key: Buffer): Call {
   const txn = TxnRequest.fromPartial({
@@ -127,18 +130,18 @@ const leaseIds = Array.from({ length: LEASES }, (_, i) => BigInt(i + 1));
 
 const PUT_CALLS = numbers.map((i) => ({ ...requestOf(KVService.put, putOf(keyOf(i))), puts: [i] }));
 
-/** Puts of 64 B that go round KEYS keys. */
+/** Puts of 64 B that cycle through KEYS keys. */
 export const PUT = inTurn(PUT_CALLS);
 export const RENEWAL: Operation = { ...inTurn(leaseIds.map(renewalOf)), checked: [], isStream: true };
 
-/** Each connection makes these calls one after the other, round and round, and begins at a place of its own. */
+/** Returns an operation in which each connection cycles through `calls`, starting at a different offset. */
 function inTurn(calls: readonly Call[]): Operation {
   const next = (connection: number, number: number): Call =>
     calls[(number + (connection * calls.length) / CONNECTIONS) % calls.length]!;
   return { checked: NAMES, next };
 }
 
-/** Transactions of so many puts each. */
+/** Returns an operation of transactions with `count` puts each. */
 export function putsTogether(count: number): Operation {
   const callOf = (number: number): Call => {
     const puts = numbers.slice(0, count).map((i) => (number * count + i) % KEYS);
@@ -147,25 +150,27 @@ export function putsTogether(count: number): Operation {
   return inTurn(numbers.map(callOf));
 }
 
-/** Makes all keys. */
+/** Creates all KEYS keys. */
 export async function prepareStore(store: Store): Promise<void> {
   await callAll(store, PUT_CALLS, 100);
 }
 
-/** Grants the leases of RENEWAL. */
+/** Grants the leases that RENEWAL renews. */
 export async function prepareLeases(store: Store): Promise<void> {
   const grants = leaseIds.map((ID) => requestOf(LeaseService.leaseGrant, { ID, TTL: LEASE_SECONDS }));
   await callAll(store, grants, 200);
 }
 
-/** How a connection reaches the member with this number, counted round and round. */
+/** Returns the connection settings for the member with this number, modulo the number of members. */
 function reach({ addresses, tls }: Store, number: number): Pick<Load, 'port' | 'isTls' | 'secureContext'> {
   const read = (file: string | undefined): Buffer | undefined => (file === undefined ? file : readFileSync(file));
   const secureContext = tls && createSecureContext({ cert: read(tls.cert), key: read(tls.key) });
   return { port: portOf(addresses[number % addresses.length] as string), isTls: tls !== undefined, secureContext };
 }
 
-/** Makes each call once, on one connection. Resolves with a sample of the answers, the first among them, by number. */
+/**
+ * Makes each call once, on one connection. Returns a sample of the responses by call number, which includes the first.
+ */
 export function callAll(store: Store, calls: readonly Request[], inFlight: number): Promise<Map<number, Buffer>> {
   const samples = new Map<number, Buffer>();
   let connection: LoadConnection;
@@ -185,7 +190,10 @@ export function callAll(store: Store, calls: readonly Request[], inFlight: numbe
   }).finally(() => connection.close());
 }
 
-/** Keeps calls in flight at a prepared store. Resolves with wrong answers, and with what the members lack of the acknowledged puts, or have too often. */
+/**
+ * Runs an operation against a prepared store, then verifies the store. Returns descriptions of wrong responses, and of
+ * acknowledged puts that a member lacks or applied twice.
+ */
 export async function storeLoad(
   store: Store,
   { checked, next, isStream = false }: Operation,
@@ -224,7 +232,10 @@ interface Proposing {
   readonly valueBytes?: number;
 }
 
-/** Keeps 1,000 unary proposals in flight, spread over the proposers. Resolves with what each connection proposed, for `Target.verify`. */
+/**
+ * Keeps 1,000 unary proposals in flight, spread over the proposers. Returns what each connection proposed, for
+ * `Target.verify`.
+ */
 export async function proposeLoad(
   proposers: readonly string[],
   log: string,
@@ -255,12 +266,15 @@ interface Calls {
   readonly onSample?: (connection: number, number: number, answer: Buffer) => void;
 }
 
-/** Resolves with the number of calls of each connection, once all are answered. Rejects if one is refused. */
+/**
+ * Sends calls until the meter ends the load, and waits for their responses. Returns each connection's number of calls.
+ * Rejects if a call fails.
+ */
 async function keepInFlight(
   { store, isStream, pace, request, onAnswer, onSample }: Calls,
   meter: Meter,
 ): Promise<number[]> {
-  // A single client, or a steady one, has a connection to each member, and calls them in turn.
+  // With a single client or a steady rate, open one connection to each member and rotate through them.
   const isInTurn = typeof pace !== 'number' || pace === 1;
   const count = isInTurn ? store.addresses.length : Math.min(CONNECTIONS, pace);
   const all: LoadConnection[] = [];
@@ -311,8 +325,8 @@ async function keepInFlight(
 }
 
 /**
- * Keeps the windows of STREAMS streams full, with Synod's own client. That puts the values for which there is room into one message, up
- * to 500. Resolves with what each stream proposed, for `Target.verify`. Rejects if a value is refused.
+ * Keeps the windows of STREAMS streams full, using Synod's own client, which batches up to 500 values in a message.
+ * Returns what each stream proposed, for `Target.verify`. Rejects if a value is refused.
  */
 export async function streamLoad(
   proposers: readonly string[],
@@ -335,15 +349,15 @@ export async function streamLoad(
   }
 }
 
-/** More than a stream has values without an answer. */
+/** The size of the ring buffer of send times. It must exceed the number of values that a stream can have in flight. */
 const RING = 4_096;
 
 class FullStream {
-  /** Resolves with the first answer. */
+  /** Resolves when the stream's first value is chosen. */
   readonly answered: Promise<void>;
   readonly #stream: ReturnType<SynodClient['proposeStream']>;
   readonly #worker: number;
-  /** When a value was given to the stream, by its sequence number. */
+  /** The time at which each value was written to the stream, by sequence number modulo RING. */
   readonly #began = new Float64Array(RING);
   #isStopped = false;
 
@@ -377,7 +391,10 @@ class FullStream {
   }
 }
 
-/** One writer, who waits until every watcher has heard of the change. Resolves with a fault if a watcher hears of one twice, or not within 30 s. */
+/**
+ * Runs one writer that waits after each put until all watchers have received the event. Reports a failure if a watcher
+ * receives an event twice, or not within 30 s.
+ */
 export async function watchersLoad(store: Store, meter: Meter, valueBytes = VALUE.length): Promise<string[]> {
   const key = Buffer.from('watched');
   const put = putOf(key, Buffer.alloc(valueBytes, 'a'));
@@ -389,7 +406,7 @@ export async function watchersLoad(store: Store, meter: Meter, valueBytes = VALU
   let onEnd = (_: Error): void => undefined;
   const writer = { isOver: false, changes: 0, unheard: 0 };
   let deadline: NodeJS.Timeout | undefined;
-  /** Until each watcher has got one message more, or the deadline ends the load. */
+  /** Waits until every watcher has received one more message. On a timeout, it ends the load. */
   const heard = (): Promise<void> =>
     new Promise<void>((resolve, reject) => {
       left = WATCHERS;
@@ -422,12 +439,15 @@ export async function watchersLoad(store: Store, meter: Meter, valueBytes = VALU
     for (const connection of all) connection.close();
   }
   if (writer.unheard > 0) return [`${writer.unheard} of ${WATCHERS} watchers heard nothing for ${EVENT_MS_MAX} ms`];
-  // The first message says that the watch is created.
+  // Each watcher gets one extra message first, which confirms that its watch was created.
   const wrong = all.filter(({ answers }) => answers !== 1 + writer.changes).length;
   return wrong === 0 ? [] : [`${wrong} of ${WATCHERS} watchers did not hear of each change once`];
 }
 
-/** A call of Propose without a client of its own, so the same bytes are another proposal each time. */
+/**
+ * Builds a Propose request without a client id. It is not deduplicated, so the same bytes make a new proposal each
+ * time.
+ */
 function proposalOf(log: string, payload: Uint8Array): Request {
   const { path, requestSerialize } = ProposerServiceService.propose;
   const request: ProposeRequest = {

@@ -1,4 +1,4 @@
-/** `npm run bench`. */
+/** The entry point of `npm run bench`. */
 import { execFileSync } from 'node:child_process';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { cpus, tmpdir } from 'node:os';
@@ -119,7 +119,10 @@ function show(results: Results, options: BenchOptions): void {
   say(`Plot in ${picture}`);
 }
 
-/** An unknown flag, or an `--only` that is no regular expression, needs no stack trace. */
+/**
+ * Parses the command line. Usage errors, such as an unknown flag, become SynodErrors, which are printed without a stack
+ * trace.
+ */
 function optionsOrRefusal(): ReturnType<typeof readOptions> {
   try {
     return readOptions(process.argv.slice(2));
@@ -128,7 +131,7 @@ function optionsOrRefusal(): ReturnType<typeof readOptions> {
   }
 }
 
-/** What a run fills in. */
+/** Empty results. Each kind of run overrides its own fields. */
 const NOTHING = {
   machine: `${cpus().length} × ${cpus()[0]?.model ?? 'unknown processor'}`,
   node: process.versions.node,
@@ -188,7 +191,7 @@ async function measure(
   }
 }
 
-/** Roles that write a CPU profile when they end. */
+/** Returns a command that starts roles with `--cpu-prof`, so that each writes a CPU profile when it exits. */
 function profiled(folder: string): RoleCommand {
   say(`Profiles go to ${folder}`);
   return (role) => ({
@@ -201,7 +204,7 @@ function commit(): string | null {
   try {
     return execFileSync('git', ['rev-parse', 'HEAD'], { encoding: 'utf8', stdio: ['ignore', 'pipe', 'ignore'] }).trim();
   } catch {
-    // A copy without history has no commit to name.
+    // This is not a git checkout.
     return null;
   }
 }

@@ -1,6 +1,6 @@
 /**
- * Is memory flat, and are disks bounded? One cluster gets plain values in a log that is trimmed, another one puts to a store that is
- * compacted. Both are written as fast as they can be.
+ * Checks that memory stays flat and disk usage stays bounded under full load. One cluster gets plain values in a
+ * trimmed log, and another gets puts to a compacted store.
  */
 import { join } from 'node:path';
 import { startCluster } from '../../services/local/cluster.ts';
@@ -21,17 +21,17 @@ import { unlessAborted, wait } from './workers.ts';
 
 export interface MemoryRow {
   readonly member: string;
-  /** Anonymous memory around `from` writes, and before `to`. */
+  /** Anonymous memory after about `from` writes, and after about `to` writes. */
   readonly fromBytes: number;
   readonly toBytes: number;
-  /** How much larger it is at the end: 0.2 is 20 per cent. */
+  /** The relative growth from `fromBytes` to `toBytes`: 0.2 is 20%. */
   readonly growth: number;
   /** The greatest size on disk in each quarter of the writes. Empty for a proposer. */
   readonly diskBytes: readonly number[];
 }
 
 export interface MemoryResult {
-  /** What was written, for a person. */
+  /** A description of the load, for the report. */
   readonly writes: string;
   readonly from: number;
   readonly to: number;
@@ -42,10 +42,13 @@ export interface MemoryResult {
 
 const LOG = 'bench-memory';
 const LOOK_MS = 100;
-/** With a time, learners compact every second. With a number of revisions, they would do so once a minute. */
+/**
+ * Limit the history by time, because learners then compact every second. With a limit in revisions, they compact only
+ * once a minute.
+ */
 const COMPACTED = ['--store-keep-time', '1s'];
 
-/** `folder`: an empty one, on the disk that is measured. */
+/** Runs both loads. The first argument is an empty directory on the disk to measure. */
 export async function measureMemory(
   folder: string,
   options: BenchOptions,
@@ -80,7 +83,9 @@ export async function measureMemory(
   return results;
 }
 
-/** Most of the values are trimmed, so only their slots can be counted. */
+/**
+ * Streams values to a trimmed log. Most are gone by the end, so the check only compares the number of applied slots.
+ */
 async function writeValues(cluster: Cluster, meter: Meter): Promise<string[]> {
   const proposers = cluster.addresses('proposer');
   const client = connect({ proposers, learners: cluster.addresses('learner') });
@@ -105,12 +110,15 @@ async function writePuts(cluster: Cluster, meter: Meter, batch: number): Promise
 
 interface Sample {
   readonly writes: number;
-  /** Bytes by member. */
+  /** Bytes of anonymous memory and bytes on disk, by member. */
   readonly memory: ReadonlyMap<string, number>;
   readonly disk: ReadonlyMap<string, number>;
 }
 
-/** Holds a load until `to` writes are acknowledged, `each` with one answer, and looks at the members meanwhile. */
+/**
+ * Keeps a load running until `to` writes are acknowledged, and samples the members' memory and disk usage meanwhile. A
+ * response counts as `each` writes.
+ */
 class Sampler implements Meter {
   perSecond = 0;
   readonly #cluster: Cluster;
@@ -149,7 +157,7 @@ class Sampler implements Meter {
 
   rows(from: number): MemoryRow[] {
     const samples = this.#samples;
-    // Memory moves with every collection of garbage: the median of many looks says more than one.
+    // Memory fluctuates with garbage collection, so take the median of the nearby samples.
     const memoryAt = (member: string, writes: number): number => {
       const distance = (sample: Sample): number => Math.abs(sample.writes - writes);
       const reach = Math.max(writes / 10, Math.min(...samples.map(distance)));

@@ -1,4 +1,4 @@
-/** What the benchmark and its client processes say to one another. */
+/** The messages between the benchmark and its client processes, and the format of the values that they propose. */
 import type { TlsFiles } from '../../shared/client/index.ts';
 import type { Outcome } from '../../shared/base/errors.ts';
 import type { HistogramState } from './histogram.ts';
@@ -8,14 +8,14 @@ export interface Job {
   readonly proposers: readonly string[];
   readonly tls: TlsFiles | undefined;
   readonly log: string;
-  /** This process among the client processes; it is in every value. */
+  /** The index of this client process. It is written into every value. */
   readonly worker: number;
-  /** Connections, each with a client of its own. */
+  /** The number of clients, each with its own connection. */
   readonly clients: number;
-  /** Unary: proposals in flight, all clients together. Stream: streams, all clients together. */
+  /** The total over all clients of this process: proposals in flight for `unary`, streams for `stream`. */
   readonly lanes: number;
   readonly valueBytes: number;
-  /** Ends by itself after so many proposals; 0: when it is told to. */
+  /** Stop after this many proposals. 0 means run until the `stop` message. */
   readonly total: number;
 }
 
@@ -30,10 +30,10 @@ export interface Failure {
 export interface Done {
   readonly kind: 'done';
   readonly worker: number;
-  /** Values were numbered from 0 to below this one; all but the failed ones were acknowledged. */
+  /** The number of values proposed, which are numbered from 0. All except those in `failures` were acknowledged. */
   readonly proposed: number;
   readonly failures: readonly Failure[];
-  /** Acknowledged between measure and stop, and how long that was. */
+  /** The number of values acknowledged between the `measure` and `stop` messages, and the length of that interval. */
   readonly measured: number;
   readonly measuredMs: number;
   readonly latency: HistogramState;
@@ -46,20 +46,20 @@ export type FromWorker =
   | Done
   | { readonly kind: 'failed'; readonly message: string };
 
-/** A value that says who proposed it and which of its values it is, so that a reader can look for each. */
+/** Builds a value that contains its worker and counter, so that it can be identified when the log is verified. */
 export function makeValue(worker: number, counter: number, bytes: number): Buffer {
   const value = Buffer.alloc(bytes, 0x2e);
   markValue(value, 0, worker, counter);
   return value;
 }
 
-/** The same for a value that begins at `at` of some bytes. */
+/** Writes the worker and counter into an existing value, which begins at the offset `at`. */
 export function markValue(bytes: Buffer, at: number, worker: number, counter: number): void {
   bytes.writeUInt32LE(worker, at);
   bytes.writeUIntLE(counter, at + 4, 6);
 }
 
-/** The least size of a value. */
+/** The minimum size of a value: four bytes for the worker and six for the counter. */
 export const VALUE_BYTES_MIN = 10;
 
 export function readValue(value: Uint8Array): { worker: number; counter: number } {

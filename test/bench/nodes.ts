@@ -1,4 +1,6 @@
-/** Three hosts on this machine, each a `synod node` with an acceptor, a proposer and a learner. */
+/**
+ * Simulates three hosts on this machine. Each is one `synod node` process with an acceptor, a proposer and a learner.
+ */
 import { randomBytes } from 'node:crypto';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -13,7 +15,10 @@ import { showSecrets } from '../../shared/rpc/keyring.ts';
 import { eventually } from '../support/cluster.ts';
 import { createCluster } from '../support/init.ts';
 
-/** What a comparison needs of a cluster. What is done to a member of a node is done to all of that node. */
+/**
+ * The part of a cluster's interface that a comparison uses. With nodes, killing or restarting a member affects its
+ * whole process.
+ */
 export type Members = Pick<Cluster, 'members' | 'addresses' | 'tls' | 'pid' | 'kill' | 'restart' | 'stop'> & {
   readonly ready: () => Promise<void>;
 };
@@ -22,7 +27,9 @@ const CLUSTER = 'bench';
 const READY_MS_MAX = 300_000;
 const MAIN = programFile('node');
 
-/** In an empty folder. Resolves when they are ready; if it throws, nothing runs. */
+/**
+ * Starts three nodes in an empty directory, and waits until they are ready. If the start fails, all nodes are stopped.
+ */
 export async function startNodes(data: string, hasTls: boolean, quota: string, signal: AbortSignal): Promise<Members> {
   const { base, release } = await claimPortBase();
   const members = layout({ acceptors: 3, proposers: 3, learners: 3 }, base, data);
@@ -65,14 +72,14 @@ export async function startNodes(data: string, hasTls: boolean, quota: string, s
   };
 }
 
-/** It counts as ready when its learner is. */
+/** Creates the process of the node that contains this learner. The node counts as ready when its learner is. */
 function nodeOf(learner: Member, data: string, ca: string | undefined): RoleProcess {
   const folders = ROLES.map((role) => folderOf({ role, id: learner.id }, data));
   return new RoleProcess({
     member: learner,
     command: () => ({ command: process.execPath, arguments: [MAIN] }),
     arguments: ['--members', folders.join(), '--data', data],
-    // The threads of deploy/systemd/synod-node@.service.
+    // Use the same thread pool size as deploy/systemd/synod-node@.service.
     env: { ...NO_TLS, UV_THREADPOOL_SIZE: '16' },
     ca,
     restart: false,
@@ -82,7 +89,7 @@ function nodeOf(learner: Member, data: string, ca: string | undefined): RoleProc
   });
 }
 
-/** Without a secret, it has TLS. */
+/** Writes a member's `member.env`. If `secret` is undefined, the member uses TLS instead. */
 function writeSettings(
   member: Member,
   all: readonly Member[],

@@ -18,64 +18,64 @@ export interface BenchOptions {
     | 'replace'
     | 'backup'
     | 'scale';
-  /** The folder of the other version. */
+  /** For `against`: the directory of the other version. */
   readonly other: string | undefined;
   readonly seconds: number;
   readonly warmUpSeconds: number;
-  /** Compare run: puts on each side before the first case. */
+  /** For `compare`: the seconds of warm-up puts before the first case. */
   readonly firstWarmUpSeconds: number;
   readonly only: RegExp | undefined;
   readonly quick: boolean;
   readonly json: boolean;
-  /** Also print what developers aim for, and the figures behind it. */
+  /** Also print the performance goals, and the detailed figures behind them. */
   readonly goals: boolean;
   readonly out: string | undefined;
   readonly profile: boolean;
-  /** Where the cluster keeps its data for the time being: this is the disk that is measured. */
+  /** Where the cluster's temporary data goes, which selects the disk that is measured. */
   readonly folder: string;
   readonly via: 'leader' | 'all';
   readonly processes: number;
   readonly failovers: number;
-  /** Replace run: how often, the logs in all, and those in use. */
+  /** For `replace`: the number of replacements, of logs in total, and of logs that are written continuously. */
   readonly replacements: number;
   readonly logs: number;
   readonly used: number;
-  /** Memory run: writes at the first and the last look, and puts in one call. */
+  /** For `memory`: the numbers of writes at which memory is compared, and the number of puts per call. */
   readonly from: number;
   readonly to: number;
   readonly batch: number;
-  /** Keys run. */
+  /** For `keys`: the size of a value. */
   readonly valueBytes: number;
-  /** Disks run. */
+  /** For `disks`: the duration of the run. */
   readonly minutes: number;
-  /** Runs that compare two sides: pairs of a case. */
+  /** For benchmarks that compare two sides: the number of pairs of runs per case. */
   readonly pairs: number;
-  /** Where a plot goes, of the runs that have one. */
+  /** For `fast` and `compare`: the path of the plot. */
   readonly svg: string | undefined;
-  /** Compare run: an installed server of etcd. */
+  /** For `compare`: the path of an installed etcd server. */
   readonly etcd: string | undefined;
-  /** Backup run: the size of the store that is restored, and an installed etcdutl. */
+  /** For `backup`: the size of the store to restore, and the path of an installed etcdutl. */
   readonly megabytes: number;
   readonly etcdutl: string | undefined;
-  /** Compare run: mutual TLS on both sides, for clients and members. */
+  /** For `compare`: use mutual TLS on both sides, for clients and between members. */
   readonly tls: boolean;
-  /** Compare run: Synod as three hosts, each one process. */
+  /** For `compare`: run Synod as three hosts, each one `synod node` process. */
   readonly node: boolean;
-  /** Compare run: who makes the puts. `etcd` is its tools/benchmark. */
+  /** For `compare`: the program that generates puts. `etcd` means etcd's tools/benchmark. */
   readonly generator: 'own' | 'etcd';
-  /** Compare run: the keys that puts and gets pick from. */
+  /** For `compare`: the number of keys from which puts and gets pick. */
   readonly keys: number;
 }
 
-export const HELP = `npm run bench -- [memory | disks | keys | trace | fast | copy | replace | backup | scale | server | tls | compare | against FOLDER] [flags]: how fast Synod is on this machine
+export const HELP = `npm run bench -- [memory | disks | keys | trace | fast | copy | replace | backup | scale | server | tls | compare | against DIR] [flags]: how fast Synod is on this machine
 
-Starts a cluster of its own, drives it through client processes, and prints proposals per second, latencies and the time of a failover.
+Starts a temporary cluster, drives it through client processes, and prints proposals per second, latencies and the time of a failover.
 
   memory           instead: is memory flat from --from to --to writes, and are disks bounded? For plain values, and for puts
   disks            instead: do disks stay small while logs with limits are written as fast as possible?
   keys             instead: cost of a put, memory and restart with a store of --to keys, beside etcd (--only synod leaves it out)
   trace            instead: what does it cost to follow the trace of all roles? With and without, in pairs
-  fast             instead: Fast Paxos beside Multi-Paxos, with messages held 5 ms each way, and 1 to 8 proposers on one log
+  fast             instead: Fast Paxos beside Multi-Paxos, with messages delayed 5 ms each way, and 1 to 8 proposers on one log
   copy             instead: how long does an empty learner take to get the state of a log with --to commands?
   replace          instead: the gap in writes, and the throughput, while an acceptor that lost its disk is replaced
   backup           instead: puts with and without synod backup, and the restore of a large store; --only puts or restore
@@ -83,7 +83,7 @@ Starts a cluster of its own, drives it through client processes, and prints prop
   server           instead: what a call costs our gRPC server, beside grpc-js and node:http2
   tls              instead: what TLS costs: a cluster with it beside one without, under the same load in turn
   compare          instead: Synod beside a real etcd of three members, as Markdown and as a plot
-  against FOLDER   instead: this version beside the one in FOLDER, which is built there, under the same load in turn
+  against DIR      instead: this version beside the built checkout in DIR, under the same load in turn
   --seconds N      how long each case is measured (default 5; 2 for scale; 1 with --quick; compare: 0.5 with --quick)
   --warm-up N      seconds of load before that (default 5; 1 with --quick; compare: 2, or 1 with --quick)
   --first-warm-up N  compare: seconds of puts before the first case (default 10; 3 with --quick); etcd gets a tenth of each warm-up
@@ -95,37 +95,37 @@ Starts a cluster of its own, drives it through client processes, and prints prop
   --goals          for developers: also the ratios to a bare gRPC server, processor time, memory, and which goals are reached
   --json           print the results as JSON instead of a table (not backup, scale, server)
   --out FILE       where the results go (default results/bench-TIME.json; not backup, scale, server)
-  --data DIR       the disk to measure: a folder is made in DIR and removed again (default results)
+  --data DIR       the disk to measure: a temporary directory is created in DIR (default results)
   --profile        have every role write a CPU profile (results/profile-TIME)
   --via WHOM       leader: clients find the leader; all: each process uses one proposer (default leader)
   --processes N    client processes (default 2)
   --failovers N    how often the leader is killed (default 5; 1 with --quick)
-  --replacements N replace: how often (default 5; 1 with --quick)
+  --replacements N replace: the number of replacements (default 5; 1 with --quick)
   --logs N         replace: logs in all (default 99900: the limit, less room for Synod's own; 1000 with --quick)
   --used N         replace: logs that are written all the time (default 1000; 100 with --quick)
-  --from N         memory: writes before the first look (default 1000000)
+  --from N         memory: writes before the first memory reading (default 1000000)
   --to N           memory, copy, keys: writes in all (default 5000000; memory: 10000000)
   --value-bytes N  keys: the size of a value (default 200)
   --batch N        memory: puts in one transaction, up to 128; 1 for plain puts, which take longer (default 100)
-  --minutes N      disks: how long (default 60)
-  --pairs N        trace, backup, server, tls, against, compare: pairs of each case (default 6; compare: 3)
+  --minutes N      disks: the duration of the run (default 60)
+  --pairs N        trace, backup, server, tls, against, compare: pairs of runs for each case (default 6; compare: 3)
   --svg FILE       fast, compare: where the plot goes (default: beside the results)
   --etcd PROGRAM   compare: an installed etcd (default: Go builds the version of test/etcd/go, once)
   --megabytes N    backup: the size of the store that is restored (default 1000; 20 with --quick)
   --etcdutl PROGRAM  backup: also restore the same keys with this etcdutl, from synodctl snapshot save --format etcd
   --tls            compare: mutual TLS on both sides, for clients and between members
   --node           compare: Synod as three hosts, each one synod node with all roles; idle also has the memory of a host
-  --generator WHO  compare: own, or etcd: its tools/benchmark, which Go builds, makes the rows of puts (default own)
-  --keys N         compare: the keys that puts and gets pick from (default 200000)
+  --generator WHO  compare: own, or etcd: its tools/benchmark, which Go builds, generates the puts (default own)
+  --keys N         compare: the number of keys that puts and gets pick from (default 200000)
 
-The exit code is 0 when every run counts: the log grew by exactly what was acknowledged. Speed never decides it.
+The exit code is 0 if every run is valid: the log grew by exactly what was acknowledged. Speed never affects it.
 `;
 
-/** Defaults. */
+/** The default durations and numbers of pairs, for `compare` and for all other benchmarks. */
 const OTHERS = { full: { seconds: 5, warmUp: 5, pairs: 6 }, quick: { seconds: 1, warmUp: 1, pairs: 6 } };
 const COMPARE = { full: { seconds: 5, warmUp: 2, pairs: 3 }, quick: { seconds: 0.5, warmUp: 1, pairs: 1 } };
 
-/** Operations in one transaction, as a store allows by default. */
+/** A store's default limit on the operations in one transaction. */
 const BATCH_MAX = 128;
 
 export function readOptions(argv: readonly string[]): BenchOptions | 'help' {

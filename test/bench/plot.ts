@@ -1,4 +1,4 @@
-/** Lines over a few numbers, as an SVG that needs nothing else to be seen: no script, no font, no style sheet. */
+/** Draws line charts as a self-contained SVG, without scripts, fonts or style sheets. */
 
 export interface Series {
   readonly name: string;
@@ -10,11 +10,14 @@ export interface Panel {
   readonly x: string;
   readonly y: string;
   readonly series: readonly Series[];
-  /** Whether the same step to the right multiplies x. The axis then names powers of ten, not the x of each point. */
+  /** Whether the x axis is logarithmic. It is then labelled with powers of ten, instead of with each point's x. */
   readonly isLogarithmic?: boolean;
 }
 
-/** Told apart without colour as well, by their marks. Readable on white for people who see no red or green. */
+/**
+ * The colours suit red-green colour blindness. Each series also has its own marker, so that it can be identified
+ * without colour.
+ */
 const COLOURS = ['#0072b2', '#d55e00', '#009e73', '#666666'] as const;
 const MARKS = ['circle', 'square', 'diamond', 'triangle'] as const;
 const WIDTH = 420;
@@ -22,7 +25,10 @@ const HEIGHT = 330;
 const BOX = { left: 62, right: 14, top: 36, bottom: 46 } as const;
 const LEGEND_ROW = 20;
 
-/** Panels in rows of up to `perRowMax`, with one legend, below them or where the last row has room; all must have the same series, in the same order. */
+/**
+ * Draws the panels in rows of up to `perRowMax`. They share one legend, placed below them or in the last row's free
+ * space, so all panels must have the same series in the same order.
+ */
 export function plot(panels: readonly Panel[], perRowMax = panels.length): string {
   const names = panels[0]?.series.map(({ name }) => name) ?? [];
   const perRow = Math.max(1, Math.min(perRowMax, panels.length));
@@ -76,7 +82,7 @@ function panelLines({ title, x, y, series, isLogarithmic = false }: Panel): stri
     }),
     ...xs.map((value) => {
       const text = numberText(value);
-      // A long number at the right end would be cut off.
+      // Shift a label left if it would be cut off at the right edge.
       const at = Math.min(atX(value), WIDTH - 4 * text.length);
       return `<text x="${fixed(at)}" y="${bottom + 18}" text-anchor="middle">${text}</text>`;
     }),
@@ -119,14 +125,14 @@ function colourOf(at: number): string {
   return COLOURS[at % COLOURS.length] ?? '#000000';
 }
 
-/** The least of 1, 2, 4, 5 and 8 times a power of ten that is not below. Four steps of it read well. */
+/** Rounds up to 1, 2, 4, 5 or 8 times a power of ten, so that dividing the axis into four gives readable labels. */
 function niceAbove(value: number): number {
   if (value <= 0) return 1;
   const power = 10 ** Math.floor(Math.log10(value));
   return [1, 2, 4, 5, 8, 10].map((times) => times * power).find((each) => each >= value) ?? 10 * power;
 }
 
-/** The powers of ten from below the one number to above the other. */
+/** Returns the consecutive powers of ten that span the range from `least` to `most`. */
 function powersAround(least: number, most: number): number[] {
   const [first, last] = [Math.floor(Math.log10(least)), Math.ceil(Math.log10(most))];
   return Array.from({ length: last - first + 1 }, (_, step) => 10 ** (first + step));

@@ -1,4 +1,7 @@
-/** A client that puts one key now and then. It has a thread of its own, so that the generator of a flood does not delay it. */
+/**
+ * A client with a light load of puts to one key. It runs in its own thread, so that a heavy load generator in the same
+ * process does not delay it.
+ */
 import { once } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { isMainThread, parentPort, Worker, workerData } from 'node:worker_threads';
@@ -14,7 +17,7 @@ interface Job {
 
 const PAUSE_MS = 10;
 
-/** Resolves with the median time of its puts, in milliseconds. Rejects if one fails. */
+/** Runs the client and returns the median latency of its puts, in milliseconds. Rejects if a put fails. */
 export async function timeQuietPuts(job: Job): Promise<number> {
   const [ms] = (await once(new Worker(new URL(import.meta.url), { workerData: job }), 'message')) as [number];
   return ms;

@@ -1,6 +1,7 @@
 /**
- * What clients notice while an acceptor is replaced (R17). One is killed and comes back with an empty disk, and the others put that in its
- * place (`replace.after`). Each log in use has one proposal in flight all the time. The other logs were written once.
+ * Measures what clients notice while an acceptor is replaced (R17). An acceptor is killed and restarted with an empty
+ * disk, and the others replace it automatically (`replace.after`). Each active log always has one proposal in flight.
+ * The idle logs are written once beforehand.
  */
 import { rm } from 'node:fs/promises';
 import type { ClusterOptions } from '../../services/local/cluster.ts';
@@ -16,14 +17,19 @@ import type { Target } from './target.ts';
 import { wait } from './workers.ts';
 
 export interface Replacement {
-  /** The longest time without an acknowledged write in any log, from the kill until all acceptors are complete. */
+  /**
+   * The longest time in which no log acknowledged a write, from the kill until all acceptors have copied their state.
+   */
   readonly gapMs: number;
-  /** The longest that one write took in that time. */
+  /** The latency of the slowest write in the same period. */
   readonly slowestMs: number;
-  /** The longest gap before the kill, and the writes per second then. */
+  /** The baseline before the kill: the longest gap, and the writes per second. */
   readonly calmGapMs: number;
   readonly calmPerSecond: number;
-  /** From the choice of the configuration until all acceptors are complete: the time, and the writes per second to those before. */
+  /**
+   * `completeMs` is the time from choosing the new configuration until all acceptors have copied their state. `ratio`
+   * is the throughput during that time divided by the baseline.
+   */
   readonly completeMs: number;
   readonly ratio: number;
 }
@@ -39,7 +45,7 @@ export interface ReplaceResult {
 }
 
 export const REPLACING: Partial<ClusterOptions> = {
-  // An acceptor must not start again before its disk is gone.
+  // Turn off automatic restarts, so that a killed acceptor does not start before its disk is deleted.
   restart: false,
   roleArguments: {
     acceptor: ['--replace-after', '1s', '--logs-max', String(LIMITS.logsMax)],
@@ -50,11 +56,14 @@ const VALUE_BYTES = 64;
 const WRITE_MS_MAX = 120_000;
 const COMPLETE_MS_MAX = 1_800_000;
 const POLL_MS = 100;
-/** Idle logs that are written, and logs that are read, at a time. */
+/** How many logs are written or verified concurrently, outside the measured load. */
 const AT_ONCE = 100;
-/** Idle logs that one client writes: it keeps a session for each. */
+/** Use a new client after this many logs, because a client keeps a session for each log. */
 const LOGS_A_CLIENT = 5_000;
-/** Idle logs that are written again at the end. An acceptor that had not inherited one would give its first slot away again. */
+/**
+ * The number of idle logs that are written again and verified at the end. If the new acceptors had lost such a log, its
+ * first slot would be reused.
+ */
 const SAMPLE = 1_000;
 
 /** One log, and what was proposed to it. */
@@ -68,7 +77,7 @@ class Written {
     this.log = log;
   }
 
-  /** False if it was not acknowledged. */
+  /** Proposes the next value. Returns whether it was acknowledged. */
   async write(client: SynodClient): Promise<boolean> {
     const counter = this.proposed++;
     try {
@@ -82,7 +91,7 @@ class Written {
   }
 }
 
-/** The acknowledged writes since it was made. */
+/** Statistics of the writes acknowledged since this object was created. */
 class Span {
   readonly began = performance.now();
   count = 0;
@@ -97,7 +106,7 @@ class Span {
     this.#last = now;
   }
 
-  /** With the gap that has not ended yet. */
+  /** The longest gap between writes, including the one that is still open. */
   get gapMs(): number {
     return Math.max(this.#gapMs, performance.now() - this.#last);
   }
@@ -110,7 +119,7 @@ class Load {
 
   constructor(client: SynodClient, logs: readonly Written[]) {
     this.#lanes = Promise.all(logs.map((log) => this.#lane(client, log)));
-    // Its failure is met in `stop`.
+    // Avoid an unhandled rejection. `stop` throws the error.
     this.#lanes.catch(() => undefined);
   }
 
@@ -187,7 +196,7 @@ async function replaceOnce(target: Target, load: Load, acceptor: number, seconds
   );
   const completeMs = performance.now() - chosen.at;
   const ratio = (1_000 * (span.count - chosen.count)) / completeMs / before.calmPerSecond;
-  // With few logs, the acceptors may be complete before all logs have a leader again.
+  // Keep measuring for a moment: with few logs, copying may finish before all logs have a leader again.
   await wait(1_000);
   return { gapMs: span.gapMs, slowestMs: span.slowestMs, ...before, completeMs, ratio };
 }
@@ -230,7 +239,7 @@ async function inTurns(logs: readonly Written[], work: (log: Written) => Promise
   await Promise.all(Array.from({ length: AT_ONCE }, lane));
 }
 
-/** Of each figure by itself. */
+/** Takes the median of each figure separately. */
 function medianOf(rounds: readonly Replacement[]): Replacement {
   const of = (figure: keyof Replacement): number => median(rounds.map((round) => round[figure]));
   return {

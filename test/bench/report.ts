@@ -1,4 +1,4 @@
-/** The results as tables for a person. */
+/** Formats the benchmark's results as text tables. */
 import type { Compared } from './against.ts';
 import type { CaseResult } from './cases.ts';
 import type { CopyResult } from './copy.ts';
@@ -33,7 +33,7 @@ export interface Results {
   readonly replace: ReplaceResult | null;
 }
 
-/** `goals`: also what developers aim for, and the figures behind it. */
+/** Returns the report's lines. `goals` adds the performance goals, and the detailed figures behind them. */
 export function report(results: Results, goals: boolean): string[] {
   const { cases, failover, memory, disks, trace, fast, copy, against, tls, syncTime } = results;
   return [
@@ -62,7 +62,7 @@ export function report(results: Results, goals: boolean): string[] {
   ];
 }
 
-/** Why runs do not count; empty when all do. */
+/** Returns the correctness failures that invalidate runs, or an empty list if there are none. */
 export function faultsOf({ cases, failover, memory, disks, trace, fast, compare, replace }: Results): string[] {
   return [
     ...(replace?.faults ?? []).map((fault) => `replace: ${fault}`),
@@ -79,7 +79,7 @@ export function faultsOf({ cases, failover, memory, disks, trace, fast, compare,
   ];
 }
 
-/** What a client gets. */
+/** The default table: throughput and latency as a client sees them. */
 function figuresTable(cases: readonly CaseResult[]): string[] {
   return [
     ...columns(
@@ -314,16 +314,19 @@ function memoryTable({ writes, from, to, perSecond, rows }: MemoryResult): strin
   ];
 }
 
-/** The second half of a run may need so much more disk than the first, or than what is small anyway. */
+/**
+ * Disk usage in the second half of a run may exceed that in the first half by this factor. Usage below SMALL_BYTES
+ * counts as SMALL_BYTES.
+ */
 const GROWTH_MAX = 1.25;
 const SMALL_BYTES = 16 * 1024 * 1024;
 
-/** Whether a disk has stopped growing, by its greatest size in each quarter of a run. */
+/** Whether disk usage has stopped growing, given its peak in each quarter of a run. */
 export function isBounded([first = 0, second = 0, third = 0, last = 0]: readonly number[]): boolean {
   return Math.max(third, last) <= GROWTH_MAX * Math.max(first, second, SMALL_BYTES);
 }
 
-/** What was to be reached, and what was. They say how fast, never whether it is right. */
+/** Compares the results with the performance goals. A missed goal does not affect the exit code. */
 function targets({ cases, failover, fast, syncTime }: Results): string[] {
   const lines: string[] = [];
   const say = (what: string, reached: boolean, value: string): void => {

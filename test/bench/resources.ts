@@ -1,4 +1,4 @@
-/** CPU seconds and memory of processes, from /proc; zero where the system has none. */
+/** Reads the CPU time and memory of processes from /proc. Without /proc, all figures are zero. */
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 
 /** Clock ticks a second in /proc, the same on every Linux that Node runs on. */
@@ -17,7 +17,7 @@ export function usageOf(pid: number | undefined): Usage {
   if (pid === undefined || !existsSync(`${folder}/stat`)) return NOTHING;
   try {
     const stat = readFileSync(`${folder}/stat`, 'utf8');
-    // The second field, the name, may hold spaces; the 12th and 13th after it are user and system time.
+    // Skip past the command name, which may contain spaces. The 12th and 13th fields after it are user and system time.
     const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
     const status = readFileSync(`${folder}/status`, 'utf8');
     const kilobytes = (name: string): number => Number(new RegExp(`^${name}:\\s+(\\d+)`, 'm').exec(status)?.[1] ?? 0);
@@ -27,19 +27,25 @@ export function usageOf(pid: number | undefined): Usage {
       anonymousBytes: kilobytes('RssAnon') * 1024,
     };
   } catch {
-    // It ended between the look and the reading.
+    // The process exited after the check above.
     return NOTHING;
   }
 }
 
-/** Microseconds of all threads that live. `usageOf` counts in ticks of 10 ms, of which a quiet role uses only a few. */
+/**
+ * Returns the CPU time of a process's live threads, in microseconds. The 10 ms ticks of `usageOf` are too coarse for an
+ * idle role.
+ */
 export function cpuUsOf(pid: number | undefined): number {
   const folder = `/proc/${String(pid)}/task`;
   const threads = existsSync(folder) ? readdirSync(folder) : [];
   return threads.reduce((sum, thread) => sum + numberIn(`${folder}/${thread}/schedstat`, /^(\d+)/), 0) / 1_000;
 }
 
-/** Resident memory, with each shared page divided among the processes that have it. */
+/**
+ * Returns the proportional set size (PSS): resident memory, with each shared page divided among the processes that map
+ * it.
+ */
 export function proportionalBytesOf(pid: number | undefined): number {
   return 1024 * numberIn(`/proc/${String(pid)}/smaps_rollup`, /^Pss:\s+(\d+)/m);
 }
@@ -54,14 +60,14 @@ function numberIn(file: string, pattern: RegExp): number {
 }
 
 export interface RoleUsage {
-  /** Of all processes of the role together, while it was watched. */
+  /** The total CPU time of the role's processes while they were watched. */
   cpuSeconds: number;
-  /** Of the largest process of the role. */
+  /** The peak memory of the role's largest process. */
   peakRssBytes: number;
   peakAnonymousBytes: number;
 }
 
-/** Watches processes, each under the name of its role, until it is stopped. */
+/** Samples the resource usage of processes twice a second until `stop`, and groups it by role. */
 export class Watch {
   readonly #pids: () => readonly { readonly role: string; readonly pid: number | undefined }[];
   readonly #roles = new Map<string, RoleUsage>();

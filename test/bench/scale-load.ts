@@ -1,4 +1,4 @@
-/** The load of `npm run bench -- scale`: puts, gets and watches on stores, and what each process uses meanwhile. */
+/** The loads of `npm run bench -- scale`: puts, gets and watches on stores, with each process's resource usage. */
 import { readFileSync } from 'node:fs';
 import type { Cluster, Member } from '../../services/local/cluster.ts';
 import { portOf } from '../../services/local/layout.ts';
@@ -13,7 +13,7 @@ import { checkVersions } from './versions.ts';
 import { wait } from './workers.ts';
 
 const KEYS = 100;
-/** A paced load begins its calls so often. Milliseconds. */
+/** How often a load with a fixed rate sends the calls that are due. */
 const PACE_MS = 10;
 
 const NAMES = Array.from({ length: KEYS }, (_, key) => `scale/${String(key).padStart(3, '0')}`);
@@ -21,7 +21,7 @@ const keyOf = (number: number): Buffer => Buffer.from(NAMES[number] as string);
 
 export interface Calls {
   readonly isPut: boolean;
-  /** One for each key. */
+  /** One request for each key. */
   readonly requests: readonly Call[];
 }
 
@@ -33,12 +33,12 @@ export function putsOf(valueBytes: number): Calls {
 }
 
 export const PUTS = putsOf(64);
-/** Linearizable, of the keys that PUTS has written. */
+/** Linearizable gets of the keys that PUTS writes. */
 export const GETS: Calls = { isPut: false, requests: NAMES.map((_, key) => getOf(keyOf(key))) };
 
-/** One store, and how often a put of each key was acknowledged. */
+/** A store under load, with the number of acknowledged puts of each key. */
 export class Store {
-  /** Of its learners. */
+  /** The store's address at each of its learners. */
   readonly addresses: readonly string[];
   readonly puts = new Array<number>(KEYS).fill(0);
 
@@ -51,24 +51,24 @@ function refuse(faults: readonly string[]): void {
   if (faults.length > 0) throw new Error(`the run does not count: ${faults.join('; ')}`);
 }
 
-/** One connection. */
+/** One connection of the load: its target and its pace. */
 export interface Caller {
   readonly store: Store;
   readonly address: string;
   readonly pace: { readonly inFlight: number } | { readonly perSecond: number };
 }
 
-/** Of a process. A proposer has no disk, so it writes to sockets only. */
+/** The resources that one process has used. For a proposer, which has no disk, all writes go to sockets. */
 export interface Used {
   readonly cpuUs: number;
-  /** Calls of the system. One may carry several messages. */
+  /** The number of write system calls. One write may carry several messages. */
   readonly writes: number;
   readonly bytes: number;
 }
 
 export interface Measured {
   readonly perSecond: number;
-  /** For each answer, by the members that `isMeant` picks, together. */
+  /** Returns the usage per response, summed over the members that `isMeant` selects. */
   readonly each: (what: keyof Used, isMeant: (member: Member) => boolean) => number;
 }
 
@@ -77,7 +77,10 @@ export interface Timing {
   readonly seconds: number;
 }
 
-/** Makes the calls, and checks the stores afterwards. Rejects if a call is refused, an answer is wrong, or a put is not there once. */
+/**
+ * Measures a load, then verifies the stores. Rejects if a call fails, a response is wrong, or a put did not take effect
+ * exactly once.
+ */
 export async function underCalls(
   cluster: Cluster,
   callers: readonly Caller[],
@@ -118,7 +121,7 @@ export async function underCalls(
   return measured;
 }
 
-/** Measures `watchersLoad`. An answer is one event at one watcher. */
+/** Measures `watchersLoad`. Each event delivered to one watcher counts as a response. */
 export async function underWatches(cluster: Cluster, store: Store, timing: Timing): Promise<Measured> {
   let events = 0;
   let measuring: Promise<Measured> | undefined;
@@ -126,7 +129,7 @@ export async function underWatches(cluster: Cluster, store: Store, timing: Timin
     answered: () => (events += WATCHERS),
     hold: async () => {
       measuring = measure(cluster, () => events, timing);
-      // A lost event is the cause if nothing was answered, so it is reported first.
+      // Defer this error. If it was caused by a lost event, that failure is more informative and is thrown first.
       await measuring.catch(() => undefined);
     },
   });
@@ -134,7 +137,7 @@ export async function underWatches(cluster: Cluster, store: Store, timing: Timin
   return measuring as Promise<Measured>;
 }
 
-/** Lends connections, and waits for their last answers afterwards. */
+/** Opens the connections and calls `use`, then waits for outstanding responses and closes them. */
 async function withConnections<T>(
   loads: readonly Load[],
   use: (all: readonly LoadConnection[]) => Promise<T>,
@@ -172,7 +175,7 @@ async function measure(cluster: Cluster, answersSoFar: () => number, timing: Tim
   };
 }
 
-/** Needs Linux. */
+/** Reads a process's usage from /proc, so this works only on Linux. */
 function usedBy(pid: number | undefined): Used {
   const io = readFileSync(`/proc/${String(pid)}/io`, 'utf8');
   return {

@@ -1,4 +1,7 @@
-/** `npm run bench -- scale`: what a further learner, acceptor or store gives, and what it costs the others. The tables of docs/run/performance.md. */
+/**
+ * `npm run bench -- scale` measures what another learner, acceptor or store gains, and what it costs the other members.
+ * It produces the tables of docs/run/performance.md.
+ */
 import { mkdtempSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
 import { join } from 'node:path';
@@ -27,17 +30,20 @@ interface Run {
   readonly say: (line: string) => void;
 }
 
-/** Puts a second, where the rate is fixed: few enough that two cores keep up with four learners. */
+/** Puts per second in fixed-rate loads. The rate is low enough for two cores to run four learners. */
 const RATE = 2_000;
 const IN_FLIGHT = 1_000;
-/** To each learner. */
+/** The number of connections to each learner. */
 const CONNECTIONS = 5;
-/** Until V8 has optimised what runs for each call. */
+/** The timing of a cluster's first load, long enough for V8 to optimise the per-call code. */
 const FIRST: Timing = { warmUpSeconds: 2, seconds: 0.5 };
 
 const PARTS = { learners: learnersTable, roles: rolesTable, stores: storesTable, groups: groupsTable };
 
-/** Gives tables in Markdown. Rejects if a call is refused, or an acknowledged write is not there exactly once. */
+/**
+ * Runs the selected parts and returns their tables as Markdown. Rejects if a call fails, or an acknowledged write did
+ * not take effect exactly once.
+ */
 export async function measureScale(
   folder: string,
   { seconds, only }: BenchOptions,
@@ -114,18 +120,21 @@ async function rolesTable(run: Run): Promise<string[]> {
   return markdown(['work', 'acceptors', 'a second', 'µs each', ...ROLES.map((role) => `in ${role}s`)], rows);
 }
 
-/** The learners of the group `default` are the first three. */
+/** The group of each learner, in the order of their ids. */
 const GROUPS = ['default', 'default', 'default', 'other', 'other', 'other'];
-/** Puts in flight, and connections to each learner. */
+/** The heavy loads. `inFlight` is the total number of puts in flight, and `connections` is per learner. */
 const FLOODS = [
   { values: '256 B', calls: putsOf(256), inFlight: 1_000, connections: 30 },
   { values: '10 KB', calls: putsOf(10_000), inFlight: 300, connections: 10 },
 ] as const;
 type Flood = (typeof FLOODS)[number];
-/** The two floods take turns so often, and the median counts. */
+/** How often the floods of the two groups alternate. The median of the rounds is reported. */
 const ROUNDS = 3;
 
-/** The quiet store is the default one. One flooded store shares its learners, and the other has the second group to itself. */
+/**
+ * Measures how well groups isolate a lightly used store (the default one) from a flooded store. One flooded store
+ * shares its learners, and the other is alone in a second group.
+ */
 function groupsTable(run: Run): Promise<string[]> {
   run.say('Two groups of three learners …');
   return withCluster(run, { learners: GROUPS.length, groups: GROUPS }, async (cluster) => {
@@ -143,7 +152,8 @@ function groupsTable(run: Run): Promise<string[]> {
       underCalls(cluster, callersOf(store, inFlight, connections), calls, { ...timing, seconds });
     const quietMs = async (store: Store, load: Flood): Promise<number> =>
       (await Promise.all([timeQuietPuts({ address, ...timing }), flood(store, load, timing.seconds + 1)]))[0];
-    // The processor times come first, because learners go on saving and collecting garbage after a flood of their own.
+    // Measure CPU time first, while the default group is idle: after a flood, its learners would still be saving and
+    // collecting garbage.
     const costs: Measured[] = [];
     for (const load of FLOODS) costs.push(await flood(far, load, 3 * timing.seconds));
     const columns: Column[] = [];
@@ -174,13 +184,15 @@ function groupsTable(run: Run): Promise<string[]> {
   });
 }
 
-/** Resolves with a function that gives the microseconds of processor time that some members use in an idle second. */
+/**
+ * Measures the idle cluster. Returns a function that gives the selected members' CPU time per second, in microseconds.
+ */
 async function measureIdle(
   cluster: Cluster,
   seconds: number,
 ): Promise<(isMeant: (member: Member) => boolean) => number> {
   const look = (): number[] => cluster.members.map(({ role, id }) => cpuUsOf(cluster.pid(role, id)));
-  // Saves, trimming and garbage collection go on for a while after a load.
+  // Wait for the saving, trimming and garbage collection that continue after a load.
   await wait(10_000);
   const before = look();
   await wait(1_000 * seconds);
@@ -189,12 +201,13 @@ async function measureIdle(
     cluster.members.reduce((sum, member, at) => sum + (isMeant(member) ? (used[at] as number) : 0), 0);
 }
 
-/** Time limits for long distances, as docs/run/deploy.md advises. */
+/** The timeouts for high-latency networks that docs/run/deploy.md recommends. */
 const FAR = ['--round-timeout', '5s', '--peer-silence-min', '3s'];
 
 /**
- * Small values only wait for the network; with a shorter delay, two cores would be the limit. Large ones fill the batches that the leader of
- * a store may have in flight. That is one batch here instead of four, or two cores would not reach the limit of a second store.
+ * The loads of the stores table, tuned so that a two-core machine is not the bottleneck. Small values are limited by
+ * the injected network delay. Large values are limited by the batches that a store's leader may have in flight, which
+ * is lowered from four to one.
  */
 const STORE_LOADS = [
   { values: '64 B', calls: PUTS, settings: [], delayMs: 25, clients: 20, stores: [1, 2, 5, 10] },
@@ -240,7 +253,7 @@ async function storesTable(run: Run): Promise<string[]> {
   return [...markdown(head, rows), '', notes.join(' ')];
 }
 
-/** The default store and further ones, each with a leader. */
+/** Creates stores until there are `count`, including the default one, and writes to each so that it has a leader. */
 async function createStores(cluster: Cluster, count: number, signal: AbortSignal): Promise<Store[]> {
   const stores = [defaultStore(cluster)];
   while (stores.length < count) stores.push(await createStore(cluster, signal, `store-${stores.length + 1}`));
@@ -254,25 +267,27 @@ async function createStore(cluster: Cluster, signal: AbortSignal, ...words: stri
   return new Store((JSON.parse(created) as { urls: string[] }).urls.map((url) => new URL(url).host));
 }
 
-/** Every message between roles is held by its sender, in order and without jitter. Those of clients are not. */
+/**
+ * Delays every message between roles at its sender, in order and without jitter. Messages of clients are not delayed.
+ */
 async function delay({ members }: Cluster, ms: number): Promise<void> {
   const peers = ROLES.map((role) => ({ role, id: undefined }));
   const action = { kind: 'delay', ms, jitterMs: 0 } as const;
   await Promise.all(members.map(({ grpc }) => faults.add(grpc, { id: 'wide', action, peers, direction: 'out' })));
 }
 
-/** Gives what the command prints as JSON. */
+/** Runs a synodctl command with `--json`, and returns its output. */
 async function synodctl(cluster: Cluster, signal: AbortSignal, ...words: string[]): Promise<string> {
   const lines: string[] = [];
   const endpoints = cluster.members.map(({ role, grpc }) => `${role}=${grpc}`).join(',');
-  // Without the shell's settings, which may name a real cluster.
+  // Use an empty environment, because the shell's variables may point to a real cluster.
   const io = { ...processIo(signal), env: {}, out: (line: string) => void lines.push(line) };
   const code = await runSynodctl([...words, '--json', '--endpoints', endpoints], io);
   if (code !== 0) throw new Error(`synodctl ${words.join(' ')} ended with code ${code}: ${lines.join(' ')}`);
   return lines.join('\n');
 }
 
-/** The proposers that lead the first stores. */
+/** Returns the ids of the proposers that lead stores 1 to `stores`. */
 async function leadersOf(cluster: Cluster, stores: number): Promise<(number | undefined)[]> {
   const target = new Target(cluster);
   return Promise.all(idsUpTo(stores).map((number) => target.leader(storeLog(number)))).finally(() => target.close());
@@ -290,13 +305,13 @@ async function withCluster<T>(
 const defaultStore = ({ members }: Cluster): Store => new Store(members.flatMap(({ etcd }) => etcd ?? []));
 const is = (role: Member['role']) => (member: Member) => member.role === role;
 
-/** So many calls in flight, over all learners. */
+/** Spreads `inFlight` calls over connections to all of a store's learners. */
 function callersOf(store: Store, inFlight: number, connections = CONNECTIONS): Caller[] {
   const pace = { inFlight: Math.ceil(inFlight / connections / store.addresses.length) };
   return store.addresses.flatMap((address) => Array.from({ length: connections }, () => ({ store, address, pace })));
 }
 
-/** Figures by the names of their rows. */
+/** One column of a table: each row's name and value. */
 type Column = readonly (readonly [name: string, value: number])[];
 
 function tableOf(head: readonly string[], columns: readonly Column[]): string[] {

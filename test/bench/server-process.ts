@@ -1,6 +1,6 @@
 /**
- * A server that answers with what it was asked. Arguments: whose HTTP/2 it uses, and a folder with `key.pem` and `cert.pem` for TLS. It
- * says its port when it listens, and its processor time and memory when asked.
+ * An echo server in a child process. Its arguments are the server implementation and, for TLS, a directory with
+ * `key.pem` and `cert.pem`. It sends its port to the parent, and then reports its CPU time and memory on request.
  */
 import { readFileSync } from 'node:fs';
 import { createSecureServer, createServer } from 'node:http2';
@@ -63,7 +63,9 @@ function synod(keys: Keys | undefined): Promise<number> {
   return new GrpcServer({ routes, ...(keys === undefined ? {} : { tls: keys }) }).listen('127.0.0.1', 0);
 }
 
-/** What `node:http2` alone needs for a call: no deadline is kept, and no message is read. */
+/**
+ * A lower bound for any server built on `node:http2`: it echoes bytes without enforcing deadlines or parsing messages.
+ */
 function http2(keys: Keys | undefined): Promise<number> {
   const options = { settings: { maxConcurrentStreams: 1_024, initialWindowSize: 1024 * 1024 } };
   const server = keys === undefined ? createServer(options) : createSecureServer({ ...options, ...keys });

@@ -1,4 +1,7 @@
-/** What is compared: a cluster of Synod, and a real etcd of three members. Both sync what they acknowledge. */
+/**
+ * The two sides of a comparison: a Synod cluster, and a real etcd of three members. Both sync writes to disk before
+ * acknowledging them.
+ */
 import { spawnSync } from 'node:child_process';
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
@@ -21,36 +24,39 @@ import { startNodes } from './nodes.ts';
 import type { Members } from './nodes.ts';
 import { Target } from './target.ts';
 
-/** Where the API of etcd is served. */
+/** The endpoints at which a side serves etcd's API. */
 export interface Store {
-  /** The first one is the best for a single call: of etcd, its leader. */
+  /** The members' addresses. The first is the fastest for a single call; for etcd, that is the leader. */
   readonly addresses: readonly string[];
-  /** The files of a client. Default: no TLS. */
+  /** The client's TLS files. Default: no TLS. */
   readonly tls?: TlsFiles | undefined;
 }
 
 export interface Side {
   readonly store: () => Promise<Store>;
   readonly pids: () => (number | undefined)[];
-  /** What dies with the present leader; undefined while nobody leads. A member of etcd is always a whole host. */
+  /**
+   * Returns the current leader's process, or all processes of its host; undefined if there is no leader. An etcd member
+   * is always a whole host.
+   */
   readonly victim: (isWholeHost: boolean) => Promise<Victim | undefined>;
 }
 
 export interface Started<C extends Members = Members> extends Side {
-  /** Of Synod. */
+  /** The Synod cluster. Undefined for etcd. */
   readonly cluster?: C;
-  /** From the start until each member had answered a put. */
+  /** The time from the start until every member had answered a put. */
   readonly readyMs: number;
   /** Sends a signal to all members. */
   readonly signal: (signal: NodeJS.Signals) => void;
-  /** Also while they are paused. */
+  /** Stops all members, even if they are paused. */
   readonly stop: () => Promise<void>;
 }
 
 export interface Victim {
-  /** The one among the addresses of its side that dies. */
+  /** The store address that goes down with the victim, if any. */
   readonly address: string | undefined;
-  /** Sends a signal to those of its processes that run. */
+  /** Sends a signal to the victim's running processes. */
   readonly signal: (signal: NodeJS.Signals) => void;
   /** Starts the processes again, and resolves when they are ready. */
   readonly restart: () => Promise<void>;
@@ -58,17 +64,21 @@ export interface Victim {
 
 export interface EtcdProgram {
   readonly path: string;
-  /** Such as `3.7.4`. */
+  /** The version, such as `3.7.4`. */
   readonly version: string;
 }
 
 export const CALL = { timeoutMs: 60_000 };
-/** The quota of both sides. Nothing is compacted, and the runs with large values write more than the default of 2 GiB. */
+/**
+ * The storage quota of both sides. Nothing is compacted, and the cases with large values would exceed the default of 2
+ * GiB.
+ */
 const QUOTA_GIB = 32;
 
 /**
- * The program that was given, or else the version of test/etcd/go, which Go builds into a cache folder. Go leaves a program there alone
- * if it is up to date. Throws FAILED_PRECONDITION without Go, and if the program is no etcd.
+ * Returns the etcd server to use: the given one, or else the version in test/etcd/go, which is built into a cache
+ * directory unless it is up to date. Throws FAILED_PRECONDITION if Go is needed but missing, or if the program is not
+ * etcd.
  */
 export function etcdProgram(given: string | undefined, say: (line: string) => void): EtcdProgram {
   const path = given ?? build(buildServer, 'etcd', ', or name an installed etcd with --etcd PROGRAM', say);
@@ -81,7 +91,7 @@ export function etcdProgram(given: string | undefined, say: (line: string) => vo
   );
 }
 
-/** etcd's load generator, built in the same way. */
+/** Builds etcd's load generator into the same cache directory, and returns its path. */
 export function benchmarkProgram(say: (line: string) => void): string {
   return build(buildBenchmark, "etcd's benchmark", ', or leave out --generator etcd', say);
 }
@@ -97,7 +107,7 @@ function build(builder: typeof buildServer, what: string, otherwise: string, say
   return builder(cache, join(root, 'test', 'etcd', 'go'));
 }
 
-/** Three acceptors, two proposers and three learners, in an empty folder. */
+/** Starts three acceptors, two proposers and three learners in an empty directory. */
 export function startSynod(data: string, tls: boolean, signal: AbortSignal): Promise<Started<Cluster>> {
   const roleArguments = { learner: ['--store-quota', `${QUOTA_GIB}GiB`] };
   return started(() =>
@@ -105,7 +115,7 @@ export function startSynod(data: string, tls: boolean, signal: AbortSignal): Pro
   );
 }
 
-/** Three nodes, in an empty folder. */
+/** Starts three `synod node` processes in an empty directory. */
 export function startHosts(data: string, tls: boolean, signal: AbortSignal): Promise<Started> {
   return started(() => startNodes(data, tls, `${QUOTA_GIB}GiB`, signal));
 }
@@ -123,7 +133,7 @@ async function started<C extends Members>(start: () => Promise<C>): Promise<Star
   return served({ ...synodSide(cluster), cluster, signal: signalAll, stop }, began);
 }
 
-/** Three members, in an empty folder. With TLS, they have the same kind of certificate as Synod's. */
+/** Starts three etcd members in an empty directory. With TLS, they use the same kind of certificate as Synod. */
 export async function startEtcd(program: string, data: string, tls: boolean): Promise<Started> {
   const began = performance.now();
   const member = { role: 'learner', id: 1 } as const;
@@ -151,7 +161,7 @@ async function served<C extends Members>(side: Omit<Started<C>, 'readyMs'>, bega
   }
 }
 
-/** Resolves when each member has answered a put. After a start or a pause, there may be an election first. */
+/** Waits until every member has answered a put. After a start or a pause, that may require an election. */
 export async function untilServed(side: Side): Promise<void> {
   const { addresses, tls } = await side.store();
   const request = PutRequest.fromPartial({ key: Buffer.from('served') });
@@ -160,7 +170,9 @@ export async function untilServed(side: Side): Promise<void> {
   await Promise.all(addresses.map((each) => eventually(`${each} answers a put`, () => put(each), CALL.timeoutMs)));
 }
 
-/** For a victim to stay down, `cluster` must not restart its members by itself. */
+/**
+ * Wraps a Synod cluster as a side. The cluster must not restart members automatically, or a victim would not stay down.
+ */
 export function synodSide(cluster: Members): Side {
   const victim = async (isWholeHost: boolean): Promise<Victim | undefined> => {
     const target = new Target(cluster);
@@ -208,7 +220,7 @@ function etcdSide(etcd: Etcd, tls: TlsFiles | undefined): Side {
   return { store, pids: () => etcd.pids, victim };
 }
 
-/** Lends a connection to an address. */
+/** Opens a connection to an address, calls `use`, and closes the connection. */
 export async function at<T>(
   address: string,
   tls: Store['tls'],

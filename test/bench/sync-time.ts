@@ -1,4 +1,6 @@
-/** How long this disk takes to make one small write durable: the floor under every answer. */
+/**
+ * Measures how long the disk takes to make one small write durable, which is a lower bound for a proposal's latency.
+ */
 import { closeSync, fdatasync, fsyncSync, openSync, rmSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
 
@@ -11,7 +13,7 @@ export interface SyncTime {
   readonly p99Ms: number;
 }
 
-/** Writes 4 KiB and calls fdatasync, over and over, into a file that was filled before, as a journal's segment is. */
+/** Repeatedly writes 4 KiB and calls fdatasync. The file is filled beforehand, like a journal segment. */
 export async function syncTime(folder: string, writes: number): Promise<SyncTime> {
   const path = join(folder, 'sync-time');
   const fd = openSync(path, 'w+', 0o600);

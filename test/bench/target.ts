@@ -1,4 +1,7 @@
-/** The cluster under load: who leads, how far each role is, and whether a log holds what was acknowledged. */
+/**
+ * Queries the cluster under load: a log's leader, each role's progress, and whether a log contains all acknowledged
+ * values.
+ */
 import type { Cluster } from '../../services/local/cluster.ts';
 import { clientHeader } from '../../shared/client/client.ts';
 import { errorReader } from '../../shared/client/errors.ts';
@@ -18,14 +21,17 @@ import { wait } from './workers.ts';
 
 const CALL = { timeoutMs: 10_000 };
 
-/** How far a log is at the acceptors and at the learners: one above the highest vote, and all applied below. */
+/**
+ * A log's progress. `voted` is one above the highest slot with a vote, and `applied` has each learner's first unapplied
+ * slot.
+ */
 export interface Progress {
   readonly atMs: number;
   readonly voted: number;
   readonly applied: readonly number[];
 }
 
-/** What client processes say they proposed. */
+/** What one client process reports having proposed. */
 export interface Claimed {
   readonly worker: number;
   readonly proposed: number;
@@ -36,7 +42,7 @@ export interface Verdict {
   readonly counts: boolean;
   readonly acknowledged: number;
   readonly found: number;
-  /** Why the run does not count. */
+  /** The correctness failures that invalidate the run. */
   readonly faults: readonly string[];
 }
 
@@ -48,7 +54,7 @@ export class Target<C extends Pick<Cluster, 'members' | 'addresses' | 'tls'> = C
     this.cluster = cluster;
   }
 
-  /** The proposer that leads a log; undefined while nobody does. */
+  /** Returns the id of the proposer that leads a log, or undefined if none does. */
   async leader(log: string): Promise<number | undefined> {
     for (const { id, grpc } of this.cluster.members.filter(({ role }) => role === 'proposer')) {
       const request = { header: clientHeader(), log, after: '', limit: 1, all: false, led: true };
@@ -78,7 +84,7 @@ export class Target<C extends Pick<Cluster, 'members' | 'addresses' | 'tls'> = C
     };
   }
 
-  /** Where each acceptor stands in its newest configuration; undefined if it does not answer. */
+  /** Returns each acceptor's state in its newest configuration, or undefined for an acceptor that does not respond. */
   standings(): Promise<GetResponse['standing'][]> {
     const ask = (at: string): Promise<GetResponse['standing']> =>
       this.#at(at)
@@ -90,7 +96,7 @@ export class Target<C extends Pick<Cluster, 'members' | 'addresses' | 'tls'> = C
     return Promise.all(this.cluster.addresses('acceptor').map(ask));
   }
 
-  /** Milliseconds until every learner applied all that is voted now. */
+  /** Waits until every learner has applied all slots voted on so far. Returns the milliseconds that took. */
   async drained(log: string, msMax: number): Promise<number> {
     const began = performance.now();
     const { voted } = await this.progress(log);
@@ -103,7 +109,10 @@ export class Target<C extends Pick<Cluster, 'members' | 'addresses' | 'tls'> = C
     }
   }
 
-  /** Reads a log at every learner, from a slot on: each acknowledged value is there once, and nothing that nobody proposed (R12). */
+  /**
+   * R12: checks at every learner that the log, from slot `from` on, contains each acknowledged value exactly once and
+   * nothing that was not proposed.
+   */
   async verify(log: string, claimed: readonly Claimed[], from = 0): Promise<Verdict> {
     const faults: string[] = [];
     let found = 0;
@@ -160,7 +169,10 @@ export class Target<C extends Pick<Cluster, 'members' | 'addresses' | 'tls'> = C
   }
 }
 
-/** What a learner's log lacks or has too often of one client process's values. */
+/**
+ * Compares one client process's proposals with a learner's log. `seen` has the number of times that each value occurs
+ * there.
+ */
 export function differences({ worker, proposed, failures }: Claimed, seen: Uint8Array, address: string): string[] {
   const failed = new Map(failures.map(({ counter, outcome }) => [counter, outcome]));
   let missing = 0;

@@ -1,4 +1,7 @@
-/** What following the trace of all roles costs: the same load with and without a follower, in pairs, in one cluster. */
+/**
+ * Measures the cost of tracing, by alternating the same load on one cluster with and without a process that follows all
+ * roles' traces.
+ */
 import { fork } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import type { Case } from './cases.ts';
@@ -12,7 +15,7 @@ import { runLoad } from './workers.ts';
 
 export interface TraceCost {
   readonly name: string;
-  /** Proposals a second without and with a follower, pair by pair. */
+  /** For each pair of runs, the proposals per second without and with a follower. */
   readonly pairs: readonly { readonly without: number; readonly with: number; readonly ratio: number }[];
   readonly medianRatio: number;
   readonly eventsPerSecond: number;
@@ -50,7 +53,7 @@ async function measureCase(
   let measuredMs = 0;
   for (let pair = 0; pair < options.pairs; pair++) {
     const perSecond = { without: 0, with: 0 };
-    // The order changes each time, so that what drifts hurts both alike.
+    // Alternate the order, so that drift in the machine's speed affects both runs equally.
     for (const side of pair % 2 === 0 ? (['without', 'with'] as const) : (['with', 'without'] as const)) {
       const follower = side === 'with' ? await follow(target) : undefined;
       const log = `trace-${each.kind}-${pair}-${side}`;
@@ -83,7 +86,7 @@ async function measureCase(
   };
 }
 
-/** Starts a follower of all roles; the function returned ends it and says what it saw. */
+/** Starts a process that follows all roles' traces. Returns a function that stops it and returns its counts. */
 async function follow(target: Target): Promise<() => Promise<Followed>> {
   const { cluster } = target;
   const addresses = (['acceptor', 'proposer', 'learner'] as const).flatMap((role) => cluster.addresses(role));

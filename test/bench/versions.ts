@@ -1,4 +1,7 @@
-/** Whether each acknowledged put took effect once: the version of a key counts its puts, and the revision all writes. */
+/**
+ * Checks that each acknowledged put took effect exactly once. A key's version counts its puts, and the store's revision
+ * counts all writes.
+ */
 import { SynodError } from '../../shared/base/errors.ts';
 import { KVService, RangeRequest } from '../../shared/wire/gen-store/etcd/rpc.ts';
 import type { RangeResponse } from '../../shared/wire/gen-store/etcd/rpc.ts';
@@ -7,7 +10,10 @@ import type { Store } from './sides.ts';
 
 const TRIES = 20;
 
-/** A member gives a read up after some seconds, however patient its caller is. */
+/**
+ * Performs a range request with retries, because a member abandons a read after a few seconds regardless of the
+ * caller's timeout.
+ */
 export async function read(address: string, request: RangeRequest, tls: Store['tls']): Promise<RangeResponse> {
   for (let tries = 1; ; tries++)
     try {
@@ -18,7 +24,10 @@ export async function read(address: string, request: RangeRequest, tls: Store['t
     }
 }
 
-/** How often each of the keys was put, by one linearizable read from the least to the greatest. 0 for a key that is not there. A key has one character for each byte. */
+/**
+ * Returns each key's version, or 0 if the key is missing, using one linearizable read that spans all the keys. Keys are
+ * latin1 strings.
+ */
 export async function versionsAt(address: string, keys: readonly string[], tls?: Store['tls']): Promise<number[]> {
   if (keys.length === 0) return [];
   const sorted = keys.toSorted();
@@ -32,7 +41,7 @@ export async function versionsAt(address: string, keys: readonly string[], tls?:
   return keys.map((key) => versions.get(key) ?? 0);
 }
 
-/** What the members lack of the acknowledged puts, or have too often. `expected`: the version of each key. */
+/** Compares the keys' versions at every member with `expected`. Returns descriptions of missing and duplicated puts. */
 export async function checkVersions(
   { addresses, tls }: Store,
   keys: readonly string[],
@@ -49,13 +58,13 @@ export async function revisionAt(address: string, tls: Store['tls']): Promise<nu
   return Number(header?.revision);
 }
 
-/** Names each member whose revision is not the one that the acknowledged writes lead to. */
+/** Returns a failure for each member whose revision differs from `expected`. */
 export async function checkRevisions({ addresses, tls }: Store, expected: number): Promise<string[]> {
   const faults = addresses.map(async (address) => versionFaults([expected], [await revisionAt(address, tls)], address));
   return (await Promise.all(faults)).flat();
 }
 
-/** Compares, key by key, the versions that the acknowledged puts lead to with those that a member has. Empty if they are equal. */
+/** Compares expected and actual versions key by key. Returns descriptions of missing and duplicated puts. */
 export function versionFaults(expected: readonly number[], found: readonly number[], address: string): string[] {
   const differences = expected.map((version, key) => (found[key] ?? 0) - version);
   const missing = differences.reduce((sum, difference) => sum + Math.max(0, -difference), 0);

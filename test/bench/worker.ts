@@ -1,4 +1,7 @@
-/** A client process: proposes as fast as its lanes allow and measures every answer. Told what to do by the benchmark. */
+/**
+ * A client process of the benchmark. It proposes as fast as its lanes allow and records each latency. The parent
+ * controls it by messages.
+ */
 import { ClientError, connect } from '../../shared/client/index.ts';
 import type { SynodClient } from '../../shared/client/index.ts';
 import { messageOf } from '../../shared/base/errors.ts';
@@ -6,7 +9,7 @@ import { Histogram } from './histogram.ts';
 import { makeValue } from './messages.ts';
 import type { Done, Failure, FromWorker, Job, ToWorker } from './messages.ts';
 
-/** Failures beyond this are counted by the check alone. */
+/** The process aborts its load after this many failed proposals. */
 const FAILURES_MAX = 100_000;
 
 class Load {
@@ -81,7 +84,8 @@ class Load {
 
   async #streamLane(client: SynodClient): Promise<void> {
     const { log, worker, valueBytes } = this.#job;
-    // By the stream's own numbers: which value it was, and when it was given to the stream. At most a window of them is open.
+    // Ring buffers, indexed by the stream's sequence number, of each value's counter and send time. They are larger
+    // than the stream's window.
     const counters: number[] = [];
     const times: number[] = [];
     const ring = 4_096;
@@ -105,7 +109,7 @@ class Load {
       try {
         if (!stream.tryWrite(value)) await stream.write([value]);
       } catch (error) {
-        // The stream has ended; this value was not taken, and those before it were refused above.
+        // The stream has ended without taking this value. Earlier values were already reported through `onAnswer`.
         this.#failed(counter, error);
         return;
       }
@@ -125,7 +129,7 @@ class Load {
   }
 }
 
-/** Resolves once the message has left. */
+/** Sends a message to the parent, and resolves once it has been written. */
 function send(message: FromWorker): Promise<void> {
   return new Promise((resolve) => {
     process.send?.(message, undefined, undefined, () => {
@@ -164,5 +168,5 @@ process.on('message', (message: ToWorker) => {
   else if (message.kind === 'measure') load?.measure();
   else load?.stop();
 });
-// The benchmark is gone: nobody wants the answer.
+// Exit if the parent process is gone.
 process.on('disconnect', () => process.exit());

@@ -1,4 +1,4 @@
-/** Client processes as one: started together, measured together, stopped together. */
+/** Runs a load from several client processes, which start, measure and stop together. */
 import { fork } from 'node:child_process';
 import type { ChildProcess } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
@@ -11,16 +11,16 @@ export interface LoadOptions {
   readonly kind: Job['kind'];
   readonly log: string;
   readonly valueBytes: number;
-  /** Unary: proposals in flight. Stream: streams. Shared among the processes. */
+  /** The total over all processes: proposals in flight for `unary`, streams for `stream`. */
   readonly lanes: number;
   readonly processes: number;
   readonly clientsEach: number;
-  /** The proposers of each process. */
+  /** Returns the proposer addresses that a process should use. */
   readonly proposers: (worker: number) => readonly string[];
-  /** Of a cluster with TLS. */
+  /** The client's TLS files, if the cluster uses TLS. */
   readonly tls?: TlsFiles | undefined;
   readonly warmUpMs: number;
-  /** 0: until `total` is reached. */
+  /** How long to measure. 0 means until `total` values have been proposed. */
   readonly measureMs: number;
   readonly total: number;
   readonly onMeasure?: () => Promise<void>;
@@ -122,7 +122,10 @@ export function wait(ms: number): Promise<void> {
   return new Promise((resolve) => setTimeout(resolve, ms));
 }
 
-/** Settles as `work` does, but rejects as soon as the signal is aborted, also if it is already. The work itself goes on. */
+/**
+ * Settles like `work`, but rejects as soon as the signal is aborted, or at once if it already is. The work is not
+ * cancelled.
+ */
 export function unlessAborted<T>(signal: AbortSignal, work: Promise<T>): Promise<T> {
   return new Promise((resolve, reject) => {
     const stop = (): void => reject(new SynodError('CANCELLED', 'stopped'));

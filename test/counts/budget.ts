@@ -1,12 +1,18 @@
-/** The budget: a table with a column for each scene and a row for each count. */
+/**
+ * Formats and checks budget.txt: the expected counts, with a column for each scene (a measured workload) and a row for
+ * each count.
+ */
 import { table } from '../../shared/ops/table.ts';
 import type { Counted } from './scenes.ts';
 import type { Part } from './work.ts';
 
-/** By scene. */
+/** The measured counts, by scene name. */
 export type Scenes = Readonly<Record<string, Counted>>;
 
-/** How far a count may be above its budget, and below it. Below, because a budget with room would hide the next loss. */
+/**
+ * The fractions by which a count may be above or below its budget. The lower limit exists because a budget with slack
+ * would hide the next regression.
+ */
 const ABOVE = 0.03;
 const BELOW = 0.1;
 const WORK = 'work: ';
@@ -15,7 +21,7 @@ export interface Difference {
   readonly scene: string;
   readonly count: string;
   readonly hasGrown: boolean;
-  /** For a person. */
+  /** A description for the test's output. */
   readonly text: string;
 }
 
@@ -29,7 +35,7 @@ export function budgetOf(scenes: Scenes): string {
   return `${table(['count', ...Object.keys(scenes)], rows).join('\n')}\n`;
 }
 
-/** The counts that are too far from the budget, or have none. */
+/** Returns the counts that are too far from their budget, or that have no budget. */
 export function differences(budget: string, scenes: Scenes): Difference[] {
   const [head = [], ...rows] = budget.split('\n').map((line) => line.split(/ {2,}/));
   return Object.entries(scenes).flatMap(([scene, counted]) =>

@@ -1,4 +1,7 @@
-/** Prints the counts of one cluster as JSON. Arguments: acceptors, learners, and `planted` for the slowdowns of `planted.ts`. */
+/**
+ * Prints the counts of one cluster as JSON. The arguments are the number of acceptors, the number of learners, and
+ * optionally `planted`, which injects the slowdowns of `planted.ts`.
+ */
 import { registerHooks } from 'node:module';
 import { replaceNetwork } from './network.ts';
 import { load } from './planted.ts';
@@ -10,7 +13,8 @@ if (planted === 'planted') registerHooks({ load });
 const takeWork = await countWork();
 becomeVirtual();
 replaceNetwork();
-// A probe comes at a random time, and would fall into one scene or another.
+// Effectively disable the proposers' probes. They run at random times, and would distort whichever scene they fell
+// into.
 Object.assign((await import('../../shared/paxos/proposer/context.ts')).PROPOSER_DEFAULTS, { probeMs: 3_600_000 });
 const { countAll } = await import('./scenes.ts');
 const counted = await drive(countAll({ acceptors: Number(acceptors), learners: Number(learners) }, takeWork));

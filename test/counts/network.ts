@@ -1,4 +1,7 @@
-/** TCP in memory and in virtual time, for a whole process. It counts what each member sends to other members. */
+/**
+ * Replaces TCP for the whole process with in-memory connections in virtual time, and counts what each member sends to
+ * other members.
+ */
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { syncBuiltinESMExports } from 'node:module';
 import net from 'node:net';
@@ -6,26 +9,26 @@ import { Duplex } from 'node:stream';
 import { FRAME, HEAD_BYTES, PREFACE } from '../../shared/rpc/server/frames.ts';
 import { schedule } from './time.ts';
 
-/** How long bytes are on their way. Milliseconds; a power of two, so that sums are exact. */
+/** The network's one-way delay. It is a power of two, so that floating-point sums are exact. */
 export const DELAY_MS = 1 / 8;
 const HOST = '127.0.0.1';
-/** The bytes before a gRPC message: a flag and its length. */
+/** The size of a gRPC message's prefix: a flag byte and the length. */
 const PREFIX_BYTES = 5;
 
-/** The member whose code runs, such as `learner-1`; undefined for a client. */
+/** The name of the member whose code is running, such as `learner-1`; undefined for a client. */
 export const member = new AsyncLocalStorage<string | undefined>();
 
 export interface Sent {
-  /** Of gRPC; between roles, each is one frame of the protocol. */
+  /** The number of gRPC messages. Between roles, each is one frame of Synod's protocol. */
   messages: number;
-  /** With all that HTTP/2 adds. */
+  /** The bytes sent, including HTTP/2 overhead. */
   bytes: number;
 }
 
-/** By sender. Whoever counts clears it. */
+/** The traffic by sending member. The caller clears the map before each scene. */
 export const sent = new Map<string, Sent>();
 
-/** Replaces listening and connecting for good. Call it before the code under test is imported. */
+/** Permanently replaces `listen` and `connect` of node:net. Call this before importing the code under test. */
 export function replaceNetwork(): void {
   const servers = new Map<number, { readonly server: net.Server; readonly owner: string | undefined }>();
   const portOf = (server: net.Server): number => [...servers].find(([, each]) => each.server === server)?.[0] ?? 0;
@@ -62,7 +65,7 @@ export function replaceNetwork(): void {
   syncBuiltinESMExports();
 }
 
-/** One end of a connection. What it writes at one moment arrives together. */
+/** One end of a connection. All bytes written at the same virtual time arrive as one chunk. */
 class End extends Duplex {
   readonly localAddress = HOST;
   readonly remoteAddress = HOST;
@@ -82,7 +85,7 @@ class End extends Duplex {
     this.#messages = new Messages(prefaceBytes);
   }
 
-  /** Runs as the owner of this end, after the delay of the network. */
+  /** Runs a callback after the network's delay, as the member that owns this end. */
   later(run: () => unknown): void {
     schedule.after(DELAY_MS, () => {
       member.run(this.#owner, run);
@@ -112,7 +115,7 @@ class End extends Duplex {
       [this.#leaving, this.#leavingAt] = [chunks, schedule.now];
       other?.later(() => other.#receive(Buffer.concat(chunks)));
     }
-    // The writer may use its buffer again.
+    // Copy the chunk, because the writer may reuse its buffer.
     this.#leaving?.push(Buffer.from(chunk));
     done();
   }
@@ -135,19 +138,19 @@ class End extends Duplex {
   }
 }
 
-/** Finds the gRPC messages in one direction of an HTTP/2 connection. */
+/** Counts the gRPC messages in one direction of an HTTP/2 connection. */
 class Messages {
-  /** What is not a whole frame yet. */
+  /** The bytes of an incomplete frame. */
   #rest = Buffer.alloc(0);
   #skip: number;
-  /** By stream: what is not a whole message yet. */
+  /** The bytes of an incomplete message, by stream id. */
   readonly #streams = new Map<number, Buffer>();
 
   constructor(prefaceBytes: number) {
     this.#skip = prefaceBytes;
   }
 
-  /** How many messages end in these bytes. */
+  /** Consumes a chunk, and returns the number of messages that it completes. */
   in(chunk: Buffer): number {
     let count = 0;
     let bytes = Buffer.concat([this.#rest, chunk.subarray(this.#skip)]);

@@ -1,7 +1,10 @@
-/** A hook for Node's loader that plants slowdowns: loops that change no message and no answer. */
+/**
+ * A module loader hook that injects slowdowns, to test that the counts detect them. It adds busy loops that change no
+ * message or response.
+ */
 import type { LoadHookSync } from 'node:module';
 
-/** By a declaration of its module: the functions that begin with such a loop. */
+/** The functions that get a loop. Each key is a piece of source text that identifies their module. */
 const PLANTED: Readonly<Record<string, readonly string[]>> = {
   'export function checkPut(': ['checkPut', 'checkRange'],
   'export class Proposer ': ['step'],

@@ -1,4 +1,7 @@
-/** What is counted: an embedded cluster, and one virtual second of each kind of call of etcd's clients, all to one learner. */
+/**
+ * The scenes that are counted. Each is one virtual second of one kind of etcd call, sent to one learner of an embedded
+ * cluster.
+ */
 import { startCluster } from '../../services/local/embedded/index.ts';
 import { portOf } from '../../services/local/layout.ts';
 import { Member } from '../../services/local/embedded/member.ts';
@@ -13,19 +16,19 @@ import { after, schedule } from './time.ts';
 import type { Part, Work } from './work.ts';
 
 export interface Counted {
-  /** Of all members together, heartbeats included. */
+  /** Totals over all members, including heartbeats. */
   readonly counts: Readonly<Record<string, number>>;
   readonly work: Readonly<Record<Part, Work>>;
   /** What each proposer sent. */
   readonly proposers: Readonly<Record<string, Sent>>;
 }
 
-/** Every scene takes as long, so that it has the same heartbeats. Milliseconds. */
+/** The duration of every scene. It is fixed so that all scenes include the same number of heartbeats. */
 const SCENE_MS = 1_000;
 const KEYS = 1_000;
 const CONNECTIONS = 10;
 const LONE_CALLS = 50;
-/** Between two lone calls. Milliseconds. */
+/** The pause between two sequential calls. */
 const PAUSE_MS = 15;
 
 const keyOf = (number: number): Buffer => Buffer.from(`key/${String(number % KEYS).padStart(4, '0')}`);
@@ -54,10 +57,10 @@ const renewal = (number: number): Request => ({
   framed: framed(LeaseService.leaseKeepAlive.requestSerialize({ ID: BigInt(number + 1) })),
 });
 
-/** The journals of all acceptors. */
+/** The syncs and bytes written, summed over all acceptors' journals. */
 const journals = { syncs: 0, bytes: 0 };
 
-/** By scene. */
+/** Starts a cluster and runs all scenes. Returns the counts by scene name. */
 export async function countAll(
   shape: { readonly acceptors: number; readonly learners: number },
   takeWork: () => Promise<Record<Part, Work>>,
@@ -70,10 +73,10 @@ export async function countAll(
   const [atOne, atAll] = [callers(stores.slice(0, 1)), callers(stores)];
   const renewer = new Caller(stores[0] as string, true);
   await atOnce(atAll, grant);
-  // All keys exist, and every learner has its stream to the leader.
+  // Put every key through all learners, so that the keys exist and every learner has opened its stream to the leader.
   await atOnce(atAll, put);
-  // The learners compare the log once it rests, and the acceptors then write its floor.
-  // All scenes lie between two of the looks that roles take at each other every ten seconds.
+  // Wait out the work that follows the setup: learners compare the idle log, and acceptors then write its new floor.
+  // Starting at 12 s also puts all scenes between two of the checks that roles make on each other every ten seconds.
   await after(12 * SCENE_MS - schedule.now);
   const scenes = {
     idle: async () => 0,
@@ -106,7 +109,7 @@ export async function countAll(
   return counted;
 }
 
-/** One call after the other. Gives the milliseconds that all of them waited. */
+/** Makes LONE_CALLS calls, one at a time. Returns the sum of their latencies in milliseconds. */
 async function alone(caller: Caller, request: (number: number) => Request): Promise<number> {
   let waitedMs = 0;
   for (let number = 0; number < LONE_CALLS; number++) {
@@ -116,7 +119,7 @@ async function alone(caller: Caller, request: (number: number) => Request): Prom
   return waitedMs;
 }
 
-/** One call for each key. Gives the milliseconds until the last answer. */
+/** Makes one call for each key, all at once. Returns the milliseconds until the last response. */
 async function atOnce(callers: readonly Caller[], request: (number: number) => Request): Promise<number> {
   const each = KEYS / callers.length;
   const requestsOf = (at: number): Request[] => Array.from({ length: each }, (_, i) => request(at * each + i));
@@ -130,7 +133,7 @@ async function timed(work: Promise<unknown>): Promise<number> {
   return schedule.now - began;
 }
 
-/** A connection of a client of etcd. A refusal ends the process. */
+/** One client connection to a store. A failed call crashes the process. */
 class Caller {
   readonly #connection: LoadConnection;
   #waiting: Request[] = [];
@@ -147,7 +150,7 @@ class Caller {
     });
   }
 
-  /** Resolves when all are answered. */
+  /** Sends the requests, and resolves when all are answered. */
   call(requests: readonly Request[]): Promise<void> {
     this.#waiting = [...requests];
     this.#connection.add(requests.length);
@@ -155,7 +158,7 @@ class Caller {
   }
 }
 
-/** All that follows from the start of a member runs under its name. */
+/** Sets the async-local `member` when a member starts, so that everything it does later is attributed to it. */
 function nameMembers(): void {
   const { start } = Member.prototype;
   Member.prototype.start = function (this: Member) {
@@ -163,7 +166,7 @@ function nameMembers(): void {
   };
 }
 
-/** A sync takes as long as a message. */
+/** Counts journal writes and syncs, and makes a sync take one network delay. */
 function watchJournals(): void {
   const { open } = MemoryDisk.prototype;
   MemoryDisk.prototype.open = async function (this: MemoryDisk, name, mode) {

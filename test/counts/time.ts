@@ -1,4 +1,7 @@
-/** Virtual time and seeded chance for a whole process, so that shipped code, with its packages, does the same in every run. */
+/**
+ * Virtual time and seeded randomness for the whole process, so that unmodified code and its dependencies behave the
+ * same in every run.
+ */
 import { AsyncResource } from 'node:async_hooks';
 import crypto from 'node:crypto';
 import { syncBuiltinESMExports } from 'node:module';
@@ -8,12 +11,15 @@ import { Prng } from '../support/prng.ts';
 
 /** The date at virtual time 0. Milliseconds since 1970. */
 const EPOCH_MS = 1_800_000_000_000;
-/** Node does not list the immediates of its HTTP/2, so rest takes several turns without any that it lists. */
+/**
+ * The process counts as idle after this many turns without a pending immediate. One turn is not enough, because Node
+ * does not list the immediates of its HTTP/2 code.
+ */
 const QUIET_TURNS = 3;
 
 export const schedule = new Schedule();
 
-/** Replaces timers, clocks and chance for good. Call it before the code under test is imported. */
+/** Permanently replaces timers, clocks and random sources. Call this before importing the code under test. */
 export function becomeVirtual(): void {
   const prng = new Prng(1);
   const clear = (timer?: Timer): void => timer?.close();
@@ -43,7 +49,10 @@ export function after(ms: number): Promise<void> {
   });
 }
 
-/** Lets time pass until the work has ended. Time stands still while anything can run, so computing takes none. */
+/**
+ * Advances virtual time until `work` settles. Time advances only when nothing can run, so computation takes no virtual
+ * time.
+ */
 export async function drive<T>(work: Promise<T>): Promise<T> {
   const state = { isOver: false };
   const end = (): void => {
@@ -66,12 +75,12 @@ async function rest(): Promise<void> {
 
 type Callback = (...given: unknown[]) => void;
 
-/** What the code under test uses of Node's `Timeout`. */
+/** Implements the parts of Node's `Timeout` that the code under test uses. */
 class Timer {
   readonly #run: () => void;
   readonly #ms: number;
   readonly #repeats: boolean;
-  /** Only the newest entry in the schedule counts. */
+  /** A generation number. `refresh` and `close` increment it, which cancels callbacks that were scheduled earlier. */
   #newest = 0;
 
   constructor(run: () => void, ms: number, repeats: boolean) {

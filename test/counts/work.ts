@@ -1,7 +1,10 @@
-/** Processor work as a count that repeats: how often V8 entered a function or a block of JavaScript. */
+/** Measures CPU work reproducibly, as the number of times that V8 entered a JavaScript function or block. */
 import { Session } from 'node:inspector/promises';
 
-/** Whose work a file is, by the first pattern that fits. Node's own code, the tests and the disks in memory are nobody's. */
+/**
+ * Assigns each file to a component, by the first pattern that matches. Node's own code, the tests and the in-memory
+ * disks are not counted.
+ */
 const PARTS = {
   packages: /\/node_modules\//,
   acceptor: /\/(services\/acceptor|shared\/(journal|paxos\/acceptor))\//,
@@ -15,15 +18,15 @@ export type Part = keyof typeof PARTS;
 
 export interface Work {
   readonly total: number;
-  /** The functions with the most, each as `1234 shared/kv/writer.ts put`. */
+  /** The functions with the highest counts, each formatted like `1234 shared/kv/writer.ts put`. */
   readonly most: readonly string[];
 }
 
 const MOST = 8;
 
 /**
- * Counts in all code that is loaded from now on. The function returned gives the work since its last call. Node must run with
- * `--no-opt --no-maglev`: optimised code does not count all its calls.
+ * Starts counting in all code loaded from now on. Returns a function that gives the work since its previous call. Node
+ * must run with `--no-opt --no-maglev`, because optimised code does not count all its calls.
  */
 export async function countWork(): Promise<() => Promise<Record<Part, Work>>> {
   const session = new Session();
@@ -35,7 +38,7 @@ export async function countWork(): Promise<() => Promise<Record<Part, Work>>> {
   return async () => {
     const { result } = await session.post('Profiler.takePreciseCoverage');
     const all = result.flatMap(({ url, functions }) => {
-      // Where the repository lies has no say.
+      // Use relative paths, so that the repository's location cannot match a pattern.
       const file = url.startsWith(root) ? url.slice(root.length) : (/node_modules\/.*/.exec(url)?.[0] ?? '');
       const part = parts.find((each) => PARTS[each].test(`/${file}`));
       return functions.map(({ functionName, ranges }) => ({

@@ -1,6 +1,6 @@
 /**
- * Calls from seeds: each has a number, from which everything about it follows, but for what the cluster has chosen by chance (its ids, and
- * the disks and starts of its members).
+ * Generates the fuzzer's calls. A call's number is its seed, so a call is reproducible except for the cluster's random
+ * ids (cluster, disks and incarnations).
  */
 import { status as STATUS } from '@grpc/grpc-js';
 import { Prng } from '../support/prng.ts';
@@ -21,15 +21,15 @@ export interface Attack {
   readonly method: Method;
   readonly target: KnownMember;
   readonly me: Identity;
-  /** The messages, in their order. Undefined: bytes that are no fields. */
+  /** The messages to send, in order. A Buffer is sent as raw bytes. */
   readonly messages: readonly (Tree | Buffer)[];
   readonly steps: (messages: readonly Buffer[]) => Step[];
   readonly deadlineMs: number;
-  /** Of a user of a store. */
+  /** The authentication token of a store's user. */
   readonly token?: string | undefined;
 }
 
-/** Calls that share their logs, so that some find them as others left them. */
+/** This many consecutive calls use the same log names, so that calls encounter state left by earlier ones. */
 const CALLS_PER_LOG = 300;
 const LOGS = 3;
 
@@ -41,19 +41,19 @@ const SERVED_BY: Readonly<Record<string, string>> = {
   LearnerService: 'learner',
 };
 
-/** These wait for as long as another caller has the lock or leads. */
+/** Matches methods that block while another caller holds the lock or leads the election. */
 const WAITS = /\/(?:Lock|Campaign)$/;
 
-/** So long is a call given that may rightly get no answer. */
+/** The deadline for a call that may legitimately get no response. */
 const SILENT_MS = 1_000;
 
-/** The members that serve a method; what no role has for itself, all have. */
+/** Returns the members that serve a method. A service that is not in SERVED_BY is served by all roles. */
 export function serversOf({ service }: Method, { members }: Known): KnownMember[] {
   const role = SERVED_BY[service.slice(service.lastIndexOf('.') + 1)];
   return members.filter((member) => role === undefined || member.role === role);
 }
 
-/** `isCorrect`: without a mistake. */
+/** Generates the call with this number. With `isCorrect`, the request is left valid. */
 export function attackOf(
   number: number,
   known: Known,
@@ -72,7 +72,7 @@ export function attackOf(
       ...{ number, method, target, me, messages: [first], deadlineMs: Infinity },
       steps: (frames) => [...frames.map((send) => ({ send })), 'half-close'],
     };
-  // At a store, wrong requests need keys, leases and users to work on, which only correct ones make.
+  // Keep half of a store's requests valid, to create the keys, leases and users that the invalid ones act on.
   const isPlain = known.store !== undefined && prng.chance(0.5);
   const messages = isPlain ? [first] : wrongMessages(prng, method, builder, first);
   const ending = prng.pick<Step[]>([['half-close'], ['pause', 'half-close'], ['pause', 'cancel'], ['cancel']]);
@@ -86,19 +86,25 @@ export function attackOf(
   };
 }
 
-/** As JSON, a stream has no headers before its first message. */
+/**
+ * Whether a call may legitimately get no response. In the JSON gateway, a stream sends no headers until its first
+ * message.
+ */
 function mayBeSilent({ path, json, responseStream }: Method): boolean {
   return WAITS.test(path) || (json !== undefined && responseStream);
 }
 
-/** One message, or those of a stream: most with mistakes, some too few, too many or in a wrong order, and some mere bytes. */
+/**
+ * Generates a call's messages. Most are mutated; sometimes there are too few or too many, they are reordered, or they
+ * are random bytes.
+ */
 function wrongMessages(prng: Prng, method: Method, builder: Pick<Builder, 'request'>, first: Tree): (Tree | Buffer)[] {
   const counts = method.requestStream ? [1, 2, 3, 5, prng.chance(0.1) ? 200 : 2] : [...Array<number>(30).fill(1), 0, 2];
   const count = prng.pick(counts);
   const trees = Array.from({ length: count }, (_, i) => (i === 0 ? first : builder.request(method.request, false)));
   if (count > 0 && prng.chance(0.8)) for (let i = 1 + prng.below(3); i > 0; i--) mutate(prng, prng.pick(trees));
   if (prng.chance(0.05)) trees.reverse();
-  // A second hello.
+  // Sometimes repeat the stream's opening message.
   if (method.requestStream && prng.chance(0.05)) trees.push(builder.request(method.request, true));
   return trees.map((tree) => {
     if (!prng.chance(0.05)) return tree;
@@ -122,16 +128,16 @@ function framesOf({ number, method, messages }: Attack): Buffer[] {
 const INTERNAL: number = STATUS.INTERNAL;
 const FAULTS: readonly number[] = [INTERNAL, STATUS.UNKNOWN, STATUS.DATA_LOSS];
 
-/** What etcd, too, says with the status UNKNOWN. */
+/** Matches the errors for which etcd also returns the status UNKNOWN. */
 const AS_ETCD =
   /^(?:election: not? leader|mutex: session is expired|"leader" field must be provided|bcrypt: password length exceeds 72 bytes)$/;
 
-/** Why no server should answer so; undefined if it may. */
+/** Describes why a response indicates a bug in the server, or returns undefined if it is acceptable. */
 export function faultIn({ method }: Attack, answer: Answer | undefined): string | undefined {
   if (answer === undefined) return 'was never answered';
   const { code, details, requests } = answer;
   if (AS_ETCD.test(details)) return undefined;
-  // gRPC itself says so of a method that takes one request and got another number.
+  // gRPC specifies INTERNAL for a unary method that receives no request or several.
   if (code === INTERNAL && method.json === undefined && !method.requestStream && requests !== 1) return undefined;
   return FAULTS.includes(code) ? `ended with ${STATUS[code] ?? String(code)}: ${details}` : undefined;
 }

@@ -1,6 +1,6 @@
 /**
- * Correct requests of any type, as a member or a client would send them. Fields are found by reflection, and filled by what their names
- * mean; a field that is new gets some value of its type.
+ * Builds valid requests of any type, as a member or client would send them. Fields are found by reflection and filled
+ * according to their names. An unfamiliar field gets an arbitrary value of its type.
  */
 import { idOf, successorOf } from '../../shared/membership/configuration.ts';
 import type { Configuration } from '../../shared/membership/configuration.ts';
@@ -15,30 +15,33 @@ import type { Known, KnownMember } from './known.ts';
 import { decode, fieldsOf, messageIn, numbersOf } from './message.ts';
 import type { Method, Part, Tree, Value } from './message.ts';
 
-/** Whom the caller says that it is. */
+/** The identity that the caller claims. */
 export interface Identity {
   readonly role: Role;
   readonly id: number;
   readonly incarnation: Buffer;
   readonly disk: Buffer;
-  /** The member that it calls. */
+  /** The member that is being called. */
   readonly towards: Pick<KnownMember, 'role' | 'id'>;
 }
 
-/** What is attacked has such a name. False votes may rightly harm the logs that they are for, so they are never for others. */
+/**
+ * The prefix of all log names that the fuzzer uses. Forged votes can legitimately corrupt a log, so the fuzzer must not
+ * touch other logs.
+ */
 export const HOSTILE = 'hostile-';
 
-/** Ids from here on belong to no member. */
+/** Ids from this number on belong to no real member. */
 const OUTSIDERS = 100;
 const NOBODY = 50;
-/** For three acceptors. */
+/** Quorum settings that are valid for three acceptors. */
 const QUORUMS = ['majority', 'sizes:2,3,3', 'sizes:3,1,3'];
-/** These take members alone that they know by their configuration. */
+/** Matches methods that accept only callers listed in the server's configuration. */
 const KNOWS_ITS_CALLERS = /PeerService|Compare|Introduce|Ballot/;
 
 export function identityFor(prng: Prng, method: Method, target: KnownMember, known: Known): Identity {
   const callers: readonly string[] = RIGHTS.get(method.path) ?? [];
-  // To the codec, people are clients, whatever they may do.
+  // In a request's header, readers and operators have the role `client`, whatever their rights.
   const roles = ANY_ROLE.filter((each) => callers.includes(each));
   const isForPeople = roles.length < callers.length || callers.includes('client');
   const isMember = roles.length > 0 && !(isForPeople && prng.chance(0.7));
@@ -51,7 +54,7 @@ export function identityFor(prng: Prng, method: Method, target: KnownMember, kno
     incarnation: Buffer.alloc(8, 1 + prng.below(4)),
     disk: Buffer.alloc(16, 1 + prng.below(4)),
   };
-  // Elsewhere, whoever takes the place of a member ends its streams; that is tried now and then.
+  // For other methods, only rarely claim a real member's identity, because that closes the real member's streams.
   if (!prng.chance(KNOWS_ITS_CALLERS.test(method.path) ? 0.97 : 0.02)) return made;
   const members = known.members.filter((each) => each.role === role && each !== target);
   return members.length === 0 ? made : { ...made, ...prng.pick(members) };
@@ -62,7 +65,7 @@ export class Builder {
   readonly #known: Known;
   readonly #me: Identity;
   readonly #logs: readonly string[];
-  /** One ballot for all messages of a stream, so that it votes for what it prepared. */
+  /** All messages of a stream use this round, so that its Accept messages match its Prepare. */
   readonly #round: number;
   #sequence = 1;
 
@@ -74,7 +77,7 @@ export class Builder {
     this.#round = 1 + prng.below(prng.chance(0.9) ? 50 : 2 ** 20);
   }
 
-  /** `isFirst`: of a stream. Its later messages say no more who sends them. */
+  /** Builds a request. Only a stream's first message (`isFirst`) has the fields that identify the sender. */
   request(type: string, isFirst: boolean): Tree {
     const request = this.message(type);
     const isStream = fieldsOf(type).some(({ name }) => name === 'hello');
@@ -98,7 +101,8 @@ export class Builder {
     for (const field of fieldsOf(type)) {
       if (field.oneof !== undefined && chosen.get(field.oneof) !== field) continue;
       if (LEFT_OUT.has(`${type}.${field.name}`)) continue;
-      // The first call of init has no roster, and only that one is answered by an acceptor that has its own.
+      // Sometimes omit the roster, as the first call of init does. An acceptor that already has a roster answers only
+      // that form.
       if (type === 'synod.v1.InitialiseRequest' && field.name === 'roster' && this.#prng.below(2) === 0) continue;
       const times = field.repeated ? 1 + this.#prng.below(3) : 1;
       for (let i = 0; i < times; i++) {
@@ -109,7 +113,7 @@ export class Builder {
     return this.#agreed({ kind: 'message', type, parts });
   }
 
-  /** Messages that must be true in all their parts. */
+  /** Builds the message types whose fields must all match the cluster's state. Returns undefined for other types. */
   #special(type: string): Tree | undefined {
     const { role, id, incarnation, disk, towards } = this.#me;
     const { cluster, configuration, members } = this.#known;
@@ -146,7 +150,10 @@ export class Builder {
     return this.#known.history.at(-1)!;
   }
 
-  /** Its id is a hash of the rest, so mistakes alone never get past the codec. This one does, and most often cannot be the next. */
+  /**
+   * Builds a configuration with a valid id, which usually is not a legal successor. The id is a hash of the other
+   * fields, so a merely mutated configuration would be rejected while it is decoded.
+   */
   #madeUp(): Configuration {
     const prng = this.#prng;
     const before = prng.pick(this.#known.history);
@@ -155,7 +162,7 @@ export class Builder {
     return { ...next, ...other, id: idOf({ ...next, ...other }) };
   }
 
-  /** `kind`: 1 is fast, 2 classic. */
+  /** Builds the caller's ballot. `kind` is 1 for a fast ballot and 2 for a classic one. */
   #ballot(kind: 1 | 2): Tree {
     const { id, incarnation } = this.#me;
     return tree('synod.v1.Ballot', {
@@ -166,7 +173,7 @@ export class Builder {
     });
   }
 
-  /** Makes fields agree that depend on one another. */
+  /** Adjusts fields that depend on one another, so that the message is valid. */
   #agreed(message: Tree): Tree {
     const { type, parts } = message;
     const set = (name: string, value: Value): void => {
@@ -188,7 +195,7 @@ export class Builder {
     const leaveOut = (names: RegExp): void => {
       parts.splice(0, Infinity, ...parts.filter(({ name }) => !names.test(name)));
     };
-    // A caller without a session of its own proposes in one of the proposer.
+    // Usually omit the session, so that the proposer uses its own.
     if (type === 'synod.v1.ProposeRequest' && this.#prng.chance(0.7))
       leaveOut(/^(client|session|sequence|acknowledged|retry)$/);
     if (/^synod\.v1\.(Propose|Execute)Request$/.test(type) && this.#prng.chance(0.7)) leaveOut(/^requestId$/);
@@ -244,7 +251,7 @@ export class Builder {
   }
 
   #text(type: string, name: string): string {
-    // Those that no fault may really cut off.
+    // Give injected faults ids from a small fixed set.
     if (type === 'synod.v1.Fault') return `fault-${this.#prng.below(5)}`;
     if (type === 'synod.v1.MachineVersion') return 'counters';
     if (name === 'machine') return this.#prng.pick(['counters', 'retention']);
@@ -293,7 +300,7 @@ export class Builder {
     const prng = this.#prng;
     switch (name) {
       case 'id':
-        // Faults that cut off nobody, and questions under numbers of their own.
+        // Injected faults must name a member that does not exist, so that they have no effect. Other ids are arbitrary.
         return type === 'synod.v1.FaultPeer' ? NOBODY : prng.below(1_000);
       case 'proposer':
         return this.#me.id;
@@ -323,7 +330,10 @@ export class Builder {
   }
 }
 
-/** A roster that is made up would be refused, and such a record is a lie (lies.ts). */
+/**
+ * Fields that are never filled: an invented roster would be refused, and an invented `remembered` is one of the
+ * excluded messages of lies.ts.
+ */
 const LEFT_OUT = new Set(['synod.v1.FollowHello.roster', 'synod.v1.FollowHello.remembered']);
 
 function configurationTree(configuration: Configuration): Tree {

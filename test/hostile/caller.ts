@@ -1,4 +1,4 @@
-/** Sends any bytes to any method, in any order, and says how the call ended. */
+/** A client that sends arbitrary bytes to a method, over gRPC or the JSON gateway, and reports how the call ended. */
 import { Agent, request } from 'node:http';
 import { Metadata, status as STATUS, type Client } from '@grpc/grpc-js';
 import { SECRET_HEADER } from '../../shared/rpc/keyring.ts';
@@ -8,10 +8,10 @@ import type { Method } from './message.ts';
 export type Step = { readonly send: Buffer } | 'half-close' | 'cancel' | 'pause';
 
 export interface Answer {
-  /** The gRPC status; OK also for a stream that would go on. */
+  /** The gRPC status. A stream that is still open counts as OK. */
   readonly code: number;
   readonly details: string;
-  /** Messages that were sent. */
+  /** The number of messages that were sent. */
   readonly requests: number;
 }
 
@@ -20,9 +20,9 @@ export interface CallOptions {
   readonly token?: string | undefined;
 }
 
-/** Nothing may take as long: without a deadline of the caller, the server's own is 5 s. */
+/** A call that takes this long counts as hung. If the caller sets no deadline, the server applies its own of 5 s. */
 const SILENT_MS = 60_000;
-/** A stream that has nothing more to say is left after this. */
+/** How long to keep a response stream open after all requests are sent, before cancelling it. */
 const STREAM_MS = 60;
 const PAUSE_MS = 10;
 
@@ -40,7 +40,9 @@ async function take(
   }
 }
 
-/** The status of gRPC in an answer of the gateway. A stream may end without a message. */
+/**
+ * Extracts the gRPC status from a response of the JSON gateway. The body is empty if a stream ended without a message.
+ */
 function statusIn(text: string): Omit<Answer, 'requests'> {
   interface Said {
     code?: number;
@@ -69,7 +71,7 @@ export class Caller {
     this.#agent.destroy();
   }
 
-  /** Undefined if the server let the call hang. */
+  /** Makes a call and returns its status, or undefined if the server never responded. */
   call(address: string, method: Method, steps: readonly Step[], options: CallOptions): Promise<Answer | undefined> {
     return method.json === undefined
       ? this.#byGrpc(address, method, steps, options)
@@ -97,7 +99,7 @@ export class Caller {
         },
         Math.min(deadlineMs, SILENT_MS),
       );
-      // A server may cut the connection of a body that it does not read to its end.
+      // The server may close the connection if it rejects a body before reading all of it.
       const cut = ({ message }: Error): void => {
         end({ code: STATUS.CANCELLED, details: message });
       };
@@ -112,7 +114,7 @@ export class Caller {
           end(statusIn(body));
         });
       });
-      // The gateway reads the whole body before it begins.
+      // Always end the request, because the gateway reads the whole body before it responds.
       const ended: readonly Step[] =
         steps.includes('half-close') || steps.includes('cancel') ? steps : [...steps, 'half-close'];
       void take(ended, { write: (bytes) => call.write(bytes), end: () => call.end(), cancel: () => call.destroy() });
@@ -143,7 +145,8 @@ export class Caller {
         resolve(answer);
         call.cancel();
       };
-      // Streams may last: for new values, or for a log that others have harmed.
+      // Do not wait for a response stream to end. It may legitimately wait for new values, or for a log that other
+      // calls have corrupted.
       const rest = (): void => {
         if (!isHeard || !isSent || !method.responseStream) return;
         timer ??= setTimeout(() => {

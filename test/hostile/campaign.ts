@@ -1,4 +1,4 @@
-/** Many calls at a time, what servers answered to them, and the smallest message that brings out each fault. */
+/** Runs many fuzzed calls concurrently, collects the responses that indicate bugs, and shrinks each failing request. */
 import { status as STATUS } from '@grpc/grpc-js';
 import { attackOf, describe, faultIn, nameOf, perform } from './attack.ts';
 import type { Attack } from './attack.ts';
@@ -11,18 +11,23 @@ export interface CampaignOptions {
   readonly known: Known;
   /** The number of the first call. */
   readonly from: number;
-  /** Asked before each call. `deaf`: as in the outcome. */
+  /**
+   * Called before each call, to decide whether to continue. `deaf` has the methods that have not yet accepted a
+   * request.
+   */
   readonly goesOn: (calls: number, deaf: ReadonlySet<string>) => boolean;
   readonly methods?: readonly Method[];
-  /** Asked before each call: the names of methods that now get half of all calls. Default: none. */
+  /**
+   * Called before each call. Returns the names of methods that should together get half of the calls. Default: none.
+   */
   readonly favours?: (calls: number, deaf: ReadonlySet<string>) => readonly string[];
 }
 
 export interface Outcome {
   readonly calls: number;
-  /** One for each method and status that no server should give. */
+  /** One failing call for each combination of a method and an unacceptable status. */
   readonly faults: readonly string[];
-  /** The methods that took none of their requests. */
+  /** The methods that never accepted a request. */
   readonly deaf: readonly string[];
 }
 
@@ -63,10 +68,13 @@ export async function attackAll({
   return { calls, faults: [...faults.values()], deaf: [...deaf] };
 }
 
-/** How many correct requests are made, at most: some need what others have made. */
+/** The maximum number of valid requests to try per method. Some succeed only after others have created state. */
 const CORRECT_MAX = 100;
 
-/** The paths of methods that take no request at all: then wrong requests would show nothing. */
+/**
+ * Returns the paths of the methods that accept none of the builder's valid requests. Fuzzing such a method would test
+ * nothing.
+ */
 export async function deafMethods(learn: () => Promise<Known>, from: number): Promise<string[]> {
   let known = await learn();
   const caller = new Caller(known.secret);
@@ -74,7 +82,8 @@ export async function deafMethods(learn: () => Promise<Known>, from: number): Pr
   for (const method of METHODS) {
     let isHeard = false;
     for (let i = 0; i < CORRECT_MAX && !isHeard; i++) {
-      // An invented member that has connected may join the list, and a ballot must name the newest list.
+      // Refresh the cluster's state: an invented member that connected may have joined the member list, and a ballot
+      // must name the newest list.
       if (i % 10 === 9) known = await learn();
       const attack = attackOf(from + i, known, { methods: [method], isCorrect: true });
       isHeard = (await perform(attack, caller, known))?.code === STATUS.OK;
@@ -85,12 +94,12 @@ export async function deafMethods(learn: () => Promise<Known>, from: number): Pr
   return deaf;
 }
 
-/** Calls for one fault, at most: messages may be long. */
+/** The maximum number of calls spent on shrinking one failure, because messages can have many fields. */
 const TRIES = 300;
 
-/** Leaves out messages and fields, one after the other, as long as the fault remains. */
+/** Shrinks a failing call by removing messages and fields one at a time, as long as the failure persists. */
 async function smallest(found: Attack, caller: Caller, known: Known): Promise<Attack> {
-  // A deadline or a cancellation races with the answer, so the same messages would show the fault only sometimes.
+  // Try without a deadline or cancellation. Those race with the response, and would make the failure intermittent.
   const patient: Attack = {
     ...found,
     deadlineMs: Infinity,

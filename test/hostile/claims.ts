@@ -1,4 +1,7 @@
-/** Requests that name their sender, for every method: found by reflection, so that a new method is asked, too. */
+/**
+ * Builds, for any method, a request whose header claims a given sender. It uses reflection, so new methods are covered
+ * automatically.
+ */
 import { machineLog } from '../../shared/machine/machines.ts';
 import { writeAccept, writePrepare } from '../../shared/wire/codec/acceptor.ts';
 import { writeHeader } from '../../shared/wire/codec/header.ts';
@@ -10,7 +13,7 @@ import { METHODS } from './message.ts';
 const HEADER = 'synod.v1.Header';
 const MESSAGES = loadMessages();
 
-/** What a request needs so that its header is looked at. */
+/** Returns the field values that a request needs to pass validation and reach the check of its header. */
 function valuesFor({ role }: Header): Readonly<Record<string, unknown>> {
   return {
     // Learners propose to the logs of state machines only.
@@ -25,7 +28,7 @@ function valuesFor({ role }: Header): Readonly<Record<string, unknown>> {
   };
 }
 
-/** The request of a method whose sender says that it is this one. */
+/** Encodes a request for the method at `path`, with `header` as its claimed sender. */
 export function requestOf(path: string, header: Header): Uint8Array {
   const method = METHODS.find((each) => each.path === path);
   const type = MESSAGES.get(method?.request ?? '');
@@ -34,7 +37,7 @@ export function requestOf(path: string, header: Header): Uint8Array {
   return type.serialize(request);
 }
 
-/** A message with the header, at any depth; undefined if it has none. */
+/** Builds a message that contains the header at some depth, or returns undefined if the type has no header. */
 function naming(type: string, header: Header): object | undefined {
   const { fields = [] } = MESSAGES.get(type) ?? {};
   const values: Record<string, unknown> = {

@@ -1,7 +1,8 @@
 /**
- * How long an attack on real processes lasts, and what it must not do to them.
+ * How long the fuzzer runs against a test cluster of real processes, and the checks that the cluster was not harmed.
  *
- * `SYNOD_HOSTILE_FROM=7000 SYNOD_HOSTILE_CALLS=100` makes the calls from number 7000 on, and `SYNOD_HOSTILE_SECONDS=600` as many as fit.
+ * `SYNOD_HOSTILE_FROM=7000 SYNOD_HOSTILE_CALLS=100` makes 100 calls from number 7000 on. `SYNOD_HOSTILE_SECONDS=600`
+ * makes as many as fit in that time.
  */
 import { readFileSync } from 'node:fs';
 import type { Harness } from '../support/cluster.ts';
@@ -10,20 +11,26 @@ import { Load, readAll } from '../support/load.ts';
 
 export const FROM = Number(process.env['SYNOD_HOSTILE_FROM'] ?? 1);
 export const SECONDS = Number(process.env['SYNOD_HOSTILE_SECONDS'] ?? 0);
-/** Only ends a test that hangs. */
+/** The test's timeout, which only a hung test reaches. */
 export const TEST_MS = (SECONDS + 600) * 1_000;
 
-/** Memory of one process that is not a file's. An idle one has 50 MB. */
+/** The limit on a member's anonymous memory. An idle member uses 50 MB. */
 const MEGABYTES_MAX = 600;
 
-/** Whether an attack that begins now has more calls to make. `usual`: how many, unless the environment says it. */
+/**
+ * Returns a predicate for whether a run that starts now should make another call. `usual` is the default number of
+ * calls.
+ */
 export function budget(usual: number): (calls: number) => boolean {
   const most = Number(process.env['SYNOD_HOSTILE_CALLS'] ?? usual);
   const end = performance.now() + SECONDS * 1_000;
   return (calls) => (SECONDS > 0 ? performance.now() < end : calls < most);
 }
 
-/** Starts clients of a log that nobody attacks. The function that is returned stops them, and lists what went wrong for them. */
+/**
+ * Starts ordinary clients on a log that is not fuzzed. Returns a function that stops them, and lists their failures and
+ * any violations.
+ */
 export async function startBystander(harness: Harness): Promise<() => Promise<unknown[]>> {
   const load = new Load(harness, 'bystander');
   await load.grows(10);
@@ -39,7 +46,7 @@ export async function startBystander(harness: Harness): Promise<() => Promise<un
 export const isWhole = ({ cluster }: Harness): boolean =>
   cluster.members.every(({ role, id }) => cluster.pid(role, id) !== undefined);
 
-/** What happened to members that must not, in sentences. */
+/** Describes each member that has exited, uses too much memory, or has logged a fatal error or a stack trace. */
 export function harmed(harness: Harness): string[] {
   const { cluster } = harness;
   return cluster.members.flatMap(({ role, id }) => {

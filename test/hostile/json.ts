@@ -1,4 +1,7 @@
-/** A message as the JSON gateway of a store takes it. Its mistakes stay, and some are added that only JSON can have. */
+/**
+ * Encodes a message for a store's JSON gateway. It keeps the message's mutations, and adds some that are specific to
+ * JSON.
+ */
 import type { Prng } from '../support/prng.ts';
 import { damaged } from '../support/http2-traffic.ts';
 import { camel } from '../support/reflect.ts';
@@ -6,7 +9,7 @@ import type { Field } from '../support/reflect.ts';
 import { fieldsOf } from './message.ts';
 import type { Tree, Value } from './message.ts';
 
-/** In the place of any value. */
+/** Unusual or invalid JSON texts that may replace any value. */
 const STRANGE: readonly string[] = [
   ...['null', 'true', '[]', '{}', '[null]', '[[1]]', '""', '"="', '"5="', '"\\ud800"', '"\\u0000"', '"NOSPACE"', '"'],
   ...['-0', '-1', '1.5', '1e3', '1e999', '"0x10"', '"-9223372036854775808"', '18446744073709551616'],
@@ -31,7 +34,7 @@ export function jsonOf(prng: Prng, message: Tree): Buffer {
       const field = fields.find((each) => each.number === number);
       const name = field?.name ?? 'unknown';
       const values = parts.filter((part) => part.number === number).map(({ value }) => valueOf(value, field));
-      // A field has two names, and one that comes twice may have both.
+      // Use either the snake_case or the camelCase name. A duplicated field may appear under both.
       const named = (text: string): string => `"${prng.chance(0.8) ? name : camel(name)}":${text}`;
       return field?.repeated === true ? [named(`[${values.join()}]`)] : values.map(named);
     });

@@ -1,6 +1,7 @@
 /**
- * The root of a store that is attacked. An alarm, or authentication that was switched on, would have all further requests refused before
- * they are looked at. So it switches alarms off and logs in anew, and tells the attacker what it knows.
+ * Acts as the root user of a store that is being fuzzed. If a fuzzed call raised an alarm or enabled authentication,
+ * all later calls would be refused before they reached any interesting code. So the keeper clears alarms, logs in
+ * again, and gives the fuzzer the current tokens and revision.
  */
 import * as rpc from '../../shared/wire/gen-store/etcd/rpc.ts';
 import { eventually } from '../support/cluster.ts';
@@ -10,7 +11,7 @@ import { utf8 } from '../support/store.ts';
 import type { KnownStore } from './known.ts';
 import { NAMES, PASSWORD } from './store-builder.ts';
 
-/** What is looked at in answers. Only a refusal has a code. */
+/** The fields of responses that the keeper reads. `code` is set only for an error. */
 interface Said {
   readonly code?: number;
   readonly header?: { readonly revision: string };
@@ -30,7 +31,7 @@ export class Keeper {
     this.#peers = addresses.map((address) => new Peer(address));
   }
 
-  /** Waits until the store is served at all addresses, and makes its root. */
+  /** Waits until the store is served at all addresses, and creates the user root. */
   static async start(addresses: readonly string[]): Promise<Keeper> {
     const keeper = new Keeper(addresses);
     await eventually('the store takes writes', async () => !(await keeper.hashesAfterWrites()).includes(undefined));
@@ -55,7 +56,10 @@ export class Keeper {
       await this.#call(maintenance.alarm, { action, memberID: BigInt(memberID), alarm });
   }
 
-  /** Writes at each learner, and asks each for the hash of its keys. Undefined: it refused one or the other. */
+  /**
+   * Writes through each learner, and returns each learner's hash of the keys, or undefined if it refused the write or
+   * the hash.
+   */
   async hashesAfterWrites(): Promise<(number | undefined)[]> {
     const put = rpc.PutRequest.fromPartial({ key: utf8('kept') });
     const written = await Promise.all(this.#peers.map((peer) => this.#call(rpc.KVService.put, put, peer)));

@@ -1,4 +1,7 @@
-/** What a hostile member knows of its cluster. It has the secret, and members tell the rest to everybody who asks for their status. */
+/**
+ * The facts about the test cluster that the fuzzer needs to build valid requests. It is given the secret, and reads the
+ * rest from the members' status.
+ */
 import type { Role } from '../../services/local/cluster.ts';
 import { clientHeader } from '../../shared/client/client.ts';
 import type { Configuration } from '../../shared/membership/configuration.ts';
@@ -14,19 +17,19 @@ export interface KnownMember {
   readonly role: Role;
   readonly id: number;
   readonly address: string;
-  /** Of a proposer. */
+  /** Set for a proposer. */
   readonly incarnation?: Buffer;
-  /** Of an acceptor or a learner. */
+  /** The disk id. Set for an acceptor or a learner. */
   readonly disk?: Buffer;
-  /** Of an acceptor: an encoded Introduction. */
+  /** The encoded Introduction message. Set for an acceptor. */
   readonly introduction?: Buffer;
 }
 
-/** What a client of a store has found out about it. It changes while the store is attacked. */
+/** The known state of a store. keeper.ts updates it while the store is fuzzed. */
 export interface KnownStore {
   revision: number;
   members: readonly bigint[];
-  /** Empty while nobody has logged in. */
+  /** The authentication tokens, which are empty until those users have logged in. */
   tokens: { root: string; user: string };
 }
 
@@ -34,13 +37,13 @@ export interface Known {
   readonly cluster: string;
   /** The id of the first configuration, which proposers and learners expect of their callers. */
   readonly configuration: Buffer;
-  /** The present configuration last. */
+  /** All configurations, oldest first. */
   readonly history: readonly Configuration[];
   /** The number of the newest list of members. */
   readonly memberList: number;
   readonly secret: string;
   readonly members: readonly KnownMember[];
-  /** Where a store is attacked. Then `members` are the learners, with the addresses of that store. */
+  /** Set when a store is fuzzed. `members` then lists the learners, with that store's addresses. */
   readonly store?: KnownStore;
 }
 

@@ -1,6 +1,7 @@
 /**
- * What a member can do to a cluster with correct messages, because members believe one another (docs/run/security.md). A fuzzer that said such
- * things would find nothing else, so these messages are left out. Everything else must do no harm.
+ * Recognizes well-formed messages that can legitimately harm a cluster, because members trust one another
+ * (docs/run/security.md). The fuzzer does not send these, since their effects would hide real bugs. Every other message
+ * must be harmless.
  */
 import { isConfiguration } from '../../shared/membership/successor.ts';
 import { readConfiguration, readHistory, readMember } from '../../shared/wire/codec/configuration.ts';
@@ -26,34 +27,39 @@ import {
 } from '../../shared/wire/gen/synod/v1/proposer_service.ts';
 import type { Known } from './known.ts';
 
-/** The member calls any address that an operator names. No test may call strangers. */
+/**
+ * Whether a Reach request names an address outside the test cluster. The member would connect to it, which no test may
+ * cause.
+ */
 function namesStranger(frame: Buffer, { members }: Known): boolean {
   const { address } = readMember(ProposerServiceReachRequest.decode(frame).acceptor, 'acceptor');
   return !members.some((member) => member.address === address);
 }
 
 const LIES: Readonly<Record<string, (frame: Buffer, known: Known) => boolean>> = {
-  // What an acceptor says of its own start is stored, and nobody is a witness for a disk of which a later start is known (R5).
+  // R5: an acceptor's report of its own start is stored. After a forged later start, no member would vouch for the real
+  // disk.
   [AcceptorServiceService.introduce.path]: (frame, { members }) => {
     const { introduction } = IntroduceRequest.decode(frame);
     if (introduction === undefined) return false;
     const said = Buffer.from(Introduction.encode(introduction).finish());
     return !members.some((member) => member.introduction?.equals(said));
   },
-  // An acceptor ends when a learner remembers more of its disk than it has (R5).
+  // R5: an acceptor exits if a learner remembers more of its disk than the disk contains.
   [AcceptorServiceService.follow.path]: (frame) => {
     const { remembered } = FollowRequest.decode(frame).hello ?? {};
     return remembered !== undefined && readRemembered(remembered, 'remembered').start > 0;
   },
-  // An operator may change the acceptors.
+  // A valid successor would really change the acceptors.
   [ConfigurationServiceService.change.path]: (frame, { history }) =>
     readConfiguration(ChangeRequest.decode(frame).successor).previous === history.at(-1)?.id,
-  // An operator may remove members, and add some at any address, which the others then call. No test may call strangers.
+  // This would really remove members, or add some at addresses that the others then connect to. No test may connect
+  // outside its cluster.
   [ConfigurationServiceService.changeMembers.path]: (frame) => {
     const { add, remove } = ChangeMembersRequest.decode(frame);
     return readListedMembers(add, 'add').length + readMemberNames(remove, 'remove').length > 0;
   },
-  // The acceptor calls any address that an operator names. No test may call strangers.
+  // The acceptor would connect to the addresses in the plan. No test may connect outside its cluster.
   [ConfigurationServiceService.plan.path]: (frame, { members }) => {
     const { replace, add } = PlanRequest.decode(frame);
     const named = [...replace, ...add].flatMap(({ address }) =>
@@ -63,7 +69,7 @@ const LIES: Readonly<Record<string, (frame: Buffer, known: Known) => boolean>> =
   },
   [ProposerServiceService.reach.path]: namesStranger,
   [LearnerServiceService.reach.path]: namesStranger,
-  // An acceptor that has voted for a successor has it chosen.
+  // If an acceptor voted for a valid successor, it would go on to get that successor chosen.
   [ConfigurationServiceService.ballot.path]: (frame, { history }) => {
     const successor = readSuccessor(BallotRequest.decode(frame));
     const present = history.at(-1)!;
@@ -71,13 +77,14 @@ const LIES: Readonly<Record<string, (frame: Buffer, known: Known) => boolean>> =
     if (!isConfiguration(successor)) return successor.configuration === present.number;
     return successor.number === present.number + 1 && successor.previous === present.id;
   },
-  // An acceptor closes its configuration when another says that a later one is chosen, and takes a later list of members in the same way.
+  // An acceptor believes a report that a later configuration is chosen, and closes its own. It adopts a later member
+  // list in the same way.
   [ConfigurationServiceService.exchange.path]: (frame, { history }) => {
     const { history: told, members } = ExchangeRequest.decode(frame);
     const hasList = members !== undefined && readMembers(members).number > 0;
     return hasList || readHistory(told).some(({ number }) => number > history.at(-1)!.number);
   },
-  // Faults are made for members that are not there.
+  // Injected faults may only name members that do not exist (ids from 50 on).
   [FaultServiceService.add.path]: (frame) =>
     FaultServiceAddRequest.decode(frame).fault?.peers.some(({ id }) => id < 50) === true,
 };
@@ -88,7 +95,7 @@ export function isLie(path: string, frame: Buffer, known: Known): boolean {
   try {
     return check(frame, known);
   } catch {
-    // Nobody can read it, so nobody believes it.
+    // A message that cannot be decoded is rejected by the server too, so it is safe to send.
     return false;
   }
 }

@@ -1,6 +1,6 @@
 /**
- * Messages as trees of fields. They are encoded here and not by generated code, so that they may also be wrong: numbers of any size, fields
- * that come twice, or that nobody knows. What a message consists of is read from `proto/`.
+ * Represents protobuf messages as trees of fields. They are encoded here rather than by generated code, so that they
+ * can be invalid: with oversized numbers, or with duplicate or unknown fields. The schemas are read from `proto/`.
  */
 import { createFileRegistry, fromBinary } from '@bufbuild/protobuf';
 import type { DescField } from '@bufbuild/protobuf';
@@ -23,14 +23,14 @@ export type Value =
   | { readonly kind: 'bytes'; readonly bytes: Buffer }
   | Tree;
 
-/** `parts` may be changed. */
+/** A message. Mutations edit `parts` in place. */
 export interface Tree {
   readonly kind: 'message';
   readonly type: string;
   readonly parts: Part[];
 }
 
-/** A method as `proto/` has it. */
+/** A gRPC method, as declared in `proto/`. */
 export interface Method {
   readonly path: string;
   readonly service: string;
@@ -38,7 +38,7 @@ export interface Method {
   readonly request: string;
   readonly requestStream: boolean;
   readonly responseStream: boolean;
-  /** Where the JSON gateway of a store has it, if it is to be called there. */
+  /** If set, the method is called through a store's JSON gateway, at this path. */
   readonly json?: string;
 }
 
@@ -67,7 +67,10 @@ export const METHODS: readonly Method[] = Object.entries(DEFINITIONS).flatMap(([
       }),
 );
 
-/** What `proto/etcd` has. Its types lie in several packages and within one another, which only these descriptors resolve. */
+/**
+ * The descriptors of `proto/etcd`. They are loaded separately, because only this registry resolves its nested and
+ * cross-package types.
+ */
 const STORE = createFileRegistry(fromBinary(FileDescriptorSetSchema, Buffer.from(DESCRIPTORS, 'base64')));
 
 export const STORE_METHODS: readonly Method[] = [...STORE.files]
@@ -80,7 +83,7 @@ export const STORE_METHODS: readonly Method[] = [...STORE.files]
     responseStream: proto.serverStreaming,
   }));
 
-/** One for each path of the gateway. */
+/** One method for each path of the JSON gateway. */
 export const JSON_METHODS: readonly Method[] = [...GATEWAY].map(([json, { path }]) => ({
   ...STORE_METHODS.find((each) => each.path === path)!,
   json,
@@ -102,7 +105,7 @@ const ENUMS = new Map(
   }),
 );
 
-/** The numbers that an enum has names for. */
+/** Returns the numbers of an enum's declared values. */
 export function numbersOf(type: string): readonly number[] {
   const found = ENUMS.get(type) ?? STORE.getEnum(type)?.values.map(({ number }) => number);
   if (found === undefined) throw new Error(`proto/ has no enum ${type}`);
@@ -115,7 +118,7 @@ export function fieldsOf(type: string): readonly Field[] {
   return found;
 }
 
-/** The type of the message in a field, also where it is held as bytes; undefined for all others. */
+/** Returns the message type of a field, including a bytes field listed in NESTED, or undefined for other fields. */
 export function messageIn(type: string, field: Field): string | undefined {
   return field.type === 'TYPE_MESSAGE' ? field.typeName : NESTED[`${type}.${field.name}`];
 }
@@ -146,7 +149,7 @@ function varint(value: number | bigint): Buffer {
   return Buffer.from([...bytes, Number(rest)]);
 }
 
-/** Reads a correct message, such as one that a member sent. */
+/** Decodes a valid message, such as one from a member, into a tree. */
 export function decode(type: string, bytes: Buffer): Tree {
   const parts: Part[] = [];
   for (let at = 0; at < bytes.length;) {
@@ -189,7 +192,7 @@ function readVarint(bytes: Buffer, from: number): { readonly value: bigint; read
 
 const SHOWN_BYTES = 40;
 
-/** For people: what a failed run prints. */
+/** Formats a value for the output of a failed test. */
 export function show(value: Value): string {
   switch (value.kind) {
     case 'number':

@@ -1,4 +1,4 @@
-/** Mistakes in messages: each changes one field somewhere, or the bytes. */
+/** Random mutations of messages. Each changes one field at any depth, or corrupts its bytes. */
 import { LIMITS } from '../../shared/base/limits.ts';
 import type { Prng } from '../support/prng.ts';
 import { damaged, randomBytes } from '../support/http2-traffic.ts';
@@ -35,18 +35,18 @@ const BAD_UTF8 = Buffer.from([0xff, 0xc0, 0x80, 0xed, 0xa0, 0x80]);
 
 const SIZES = [1_000, 65_536, LIMITS.batchBytesMax, 1.5 * 1024 * 1024, LIMITS.valueBytesMax, LIMITS.valueBytesMax + 1];
 
-/** A part, and the list that it is in. */
+/** The position of a field: the list that contains it, and its index there. */
 interface Place {
   readonly parts: Part[];
   readonly at: number;
 }
 
-/** Every field of a message, and of those within it. */
+/** Lists every field of a message, including those of nested messages. */
 function placesIn({ parts }: Tree): Place[] {
   return parts.flatMap(({ value }, at) => [{ parts, at }, ...(value.kind === 'message' ? placesIn(value) : [])]);
 }
 
-/** Changes a message so that it is wrong, or only strange. */
+/** Applies one random mutation in place. The result may be invalid or merely unusual. */
 export function mutate(prng: Prng, message: Tree): void {
   const places = placesIn(message);
   if (places.length === 0) {
@@ -66,7 +66,7 @@ export function mutate(prng: Prng, message: Tree): void {
   else part.value = changed(prng, part.value);
 }
 
-/** As often as a message of the greatest size holds, and a little more. */
+/** Returns copies of a field: usually one, and sometimes thousands, up to just above the maximum message size. */
 function repeated(prng: Prng, part: Part): Part[] {
   const size = encode({ kind: 'message', type: '', parts: [part] }).length;
   const most = Math.ceil(LIMITS.messageBytesMax / size) + 1;
@@ -75,13 +75,16 @@ function repeated(prng: Prng, part: Part): Part[] {
   );
 }
 
-/** Shared, a part that a later mistake makes large would be so thousands of times, and fill the memory of the test. */
+/**
+ * Makes a deep copy of a field. If the copies were shared, a later mutation that enlarges one would enlarge thousands,
+ * and exhaust the test's memory.
+ */
 function cloned(part: Part): Part {
   const { value } = part;
   return { ...part, value: value.kind === 'message' ? { ...value, parts: value.parts.map(cloned) } : value };
 }
 
-/** As bytes: a message must not come to lie within itself. */
+/** Copies a nested message as encoded bytes, so that a message can never contain itself. */
 const copied = (value: Value): Value => (value.kind === 'message' ? { kind: 'bytes', bytes: encode(value) } : value);
 
 function changed(prng: Prng, value: Value): Value {

@@ -1,4 +1,7 @@
-/** Roles in this process, on ports of their own, with certificates or with a secret: three acceptors, and the first proposer and learner. */
+/**
+ * Runs three acceptors, one proposer and one learner in the test's process, on real ports, with either TLS or a shared
+ * secret.
+ */
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { get } from 'node:https';
 import { get as getPlain } from 'node:http';
@@ -29,13 +32,13 @@ export const SECRET = 'the-secret-of-this-cluster';
 const DESCRIPTORS = join(PROTO, 'baseline.binpb');
 
 const SHAPE = { acceptors: 3, proposers: 2, learners: 2 };
-/** The others are only named in the settings, so that a caller can pass for them. */
+/** The members that run. Proposer 2 and learner 2 exist only in the settings, so that a test can act as them. */
 const RUNNING = ['acceptor/1', 'acceptor/2', 'acceptor/3', 'proposer/1', 'learner/1'];
 
 export interface RolesOptions {
-  /** Default true; else members share a secret. */
+  /** Whether to use TLS. Default true. Without TLS, the members share a secret. */
   readonly tls?: boolean;
-  /** Of every role. */
+  /** Extra settings for every role. */
   readonly settings?: Readonly<Record<string, string>>;
   /** Whether acceptor 1 serves reflection. Default false. */
   readonly reflection?: boolean;
@@ -82,21 +85,21 @@ export class Roles {
     return this.#options.tls ?? true;
   }
 
-  /** `acceptor/1` */
+  /** Looks up a member by a name such as `acceptor/1`. */
   member(name: string): Member {
     const found = this.members.find(({ role, id }) => `${role}/${id}` === name);
     if (found === undefined) throw new Error(`there is no ${name}`);
     return found;
   }
 
-  /** The certificate of a member or a person, as `synodctl cert` makes it. */
+  /** Returns the certificate and key for a member or user, as `synodctl cert` would issue them. */
   pair(name: string): Promise<Pair> {
     const made = this.#pairs.get(name) ?? rightPair(this.authority, CLUSTER, name);
     this.#pairs.set(name, made);
     return made;
   }
 
-  /** The settings of TLS for the owner of a certificate. */
+  /** Writes the TLS files for a name, and returns the settings that point to them. */
   async files(name: string): Promise<Readonly<Record<'tls.ca' | 'tls.cert' | 'tls.key', string>>> {
     const { certificate, key } = await this.pair(name);
     const write = (end: string, text: string): string => {
@@ -130,7 +133,7 @@ export class Roles {
     };
     const ports: RolePorts = {
       log: silentLog,
-      // It takes long to read, so one role is enough.
+      // Only one role serves reflection, because loading the descriptors is slow.
       ...(name === 'acceptor/1' && this.#options.reflection === true ? { reflectionFile: DESCRIPTORS } : {}),
       onFatal: (reason, error) => this.fatals.push(`${reason} ${String(error)}`),
       onRefused: (reason) => this.fatals.push(reason),
@@ -145,7 +148,7 @@ export class Roles {
     const disk = this.#disks.get(data ?? '')?.kill() ?? new MemoryDisk();
     this.#disks.set(data ?? '', disk);
     const small = { 'journal.segment.bytes': 256 * 1024, 'journal.bytes.max': 16 * 1024 * 1024 };
-    // Only one of the listed learners runs.
+    // Set `trim.holders` to 1, because only one of the two listed learners runs.
     return startAcceptor({ ...acceptorSettings.parse(given), ...small, 'trim.holders': 1 }, disk, ports);
   }
 
@@ -167,7 +170,7 @@ export class Roles {
     });
   }
 
-  /** An admin page, as it is shown to the owner of a certificate. Without an answer, the code is 0. */
+  /** Gets an HTTP endpoint of a member, optionally with a client certificate. The code is 0 if the connection fails. */
   page(name: string, path: string, pair?: Pair): Promise<{ readonly code: number; readonly text: string }> {
     const url = `${this.#tls ? 'https' : 'http'}://${this.member(name).http}${path}`;
     return new Promise((resolve) => {
@@ -193,7 +196,7 @@ export class Roles {
   }
 }
 
-/** How a member names itself in its messages: `learner/1`. */
+/** Returns the request header that a member would send, given a name such as `learner/1`. */
 export function headerOf(name: string): Header {
   const [role, id] = name.split('/');
   return {

@@ -1,4 +1,7 @@
-/** Correct requests of a store's clients. They share a few keys, leases, users and roles, so that one finds what another has made. */
+/**
+ * Builds valid requests for a store. They draw on a few keys, leases, users and roles, so that requests find what
+ * earlier ones created.
+ */
 import type { Prng } from '../support/prng.ts';
 import { damaged } from '../support/http2-traffic.ts';
 import type { Field } from '../support/reflect.ts';
@@ -7,16 +10,24 @@ import type { KnownStore } from './known.ts';
 import { fieldsOf, numbersOf } from './message.ts';
 import type { Tree, Value } from './message.ts';
 
-/** Of users and of roles. The user root is not among them: whoever locks it out can go on with refusals only. */
+/**
+ * The names of users and roles. They exclude root: if the fuzzer locked root out, every later call would be refused.
+ */
 export const NAMES = [1, 2].map((i) => `${HOSTILE}${i}`);
 export const PASSWORD = 'password';
 
-/** Keys, and names of locks and elections. The third is the place of lease 1 in the line of the first. */
+/**
+ * The keys, which are also the names of locks and elections. `a/1` is the key under which lease 1 waits for the lock
+ * `a`.
+ */
 const KEYS = ['a', 'b', 'a/1', '\0'];
-/** Without these, a request is refused at once. Clients set few of the others. */
+/**
+ * Matches the fields that are always set, because a request without them is refused at once. Other fields are set at
+ * random.
+ */
 const NEEDED = /^(?:key|name|user|role|password|perm|leader|ID|peerURLs)$/;
 const TXN = 'etcdserverpb.TxnRequest';
-/** Of transactions in one another: around the limits of the store and of the gateway, and far beyond. */
+/** The depths of nested transactions: around the limits of the store and the gateway, and far beyond them. */
 const DEPTHS = [30, 39, 41, 200];
 
 export class StoreBuilder {
@@ -36,7 +47,7 @@ export class StoreBuilder {
     return request;
   }
 
-  /** Most often that of root, who is refused least. */
+  /** Picks an authentication token. It is usually root's, whose requests get furthest. */
   token(): string | undefined {
     const { root, user } = this.#store.tokens;
     const wrong = damaged(this.#prng, Buffer.from(root))
@@ -48,7 +59,7 @@ export class StoreBuilder {
   #message(type: string): Tree {
     const prng = this.#prng;
     const fields = fieldsOf(type);
-    // No message of etcd has two oneofs.
+    // Treat all oneof fields as one group, since no etcd message has two oneofs.
     const cases = fields.filter(({ oneof }) => oneof !== undefined);
     const plain = fields.filter(({ oneof, name }) => oneof === undefined && (NEEDED.test(name) || prng.chance(0.4)));
     const parts = [...plain, ...(cases.length > 0 ? [prng.pick(cases)] : [])].flatMap((field) =>
@@ -81,7 +92,7 @@ export class StoreBuilder {
 
   #text(name: string): string {
     if (name === 'password') return PASSWORD;
-    // No learner calls these.
+    // These URLs are only stored. No learner connects to them.
     if (name === 'peerURLs') return `http://127.0.0.1:${1 + this.#prng.below(1_000)}`;
     return this.#prng.pick(NAMES);
   }

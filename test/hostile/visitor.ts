@@ -1,4 +1,4 @@
-/** Connections and calls of anybody, with any certificate, with a secret, or with nothing. */
+/** Clients for tests of authentication, which connect with any certificate, with a secret, or with no credential. */
 import { request } from 'node:https';
 import { connect as connectPlain } from 'node:net';
 import { connect } from 'node:tls';
@@ -12,7 +12,7 @@ import { grpcClient } from '../support/grpc-client.ts';
 import { RawClient } from '../support/raw-client.ts';
 
 export interface Shown {
-  /** Undefined: the connection is plain. */
+  /** The CA certificate to trust. If undefined, the connection does not use TLS. */
   readonly ca?: string;
   readonly pair?: Pair | undefined;
   readonly secret?: string;
@@ -23,12 +23,12 @@ export interface Answer {
   readonly details: string;
 }
 
-/** Nothing takes as long, however busy the machine is. */
+/** A timeout that only a hung call reaches, even on a very busy machine. */
 const HANGS_MS = 300_000;
 
 const same = (bytes: Buffer): Buffer => bytes;
 
-/** A connection that can send any frames. */
+/** Opens a connection that can send raw HTTP/2 frames. */
 export function open(address: string, { ca, pair }: Shown, options: ConnectionOptions = {}): RawClient {
   const [host = '', port] = address.split(':');
   if (ca === undefined) return new RawClient(connectPlain(Number(port), host));
@@ -38,13 +38,13 @@ export function open(address: string, { ca, pair }: Shown, options: ConnectionOp
   );
 }
 
-/** Whether a server speaks to a caller; else it has cut the connection. */
+/** Waits until the server sends a frame (true) or closes the connection (false). */
 export async function isHeard(client: RawClient): Promise<boolean> {
   await until(() => client.isClosed || client.frames.length > 0);
   return client.frames.length > 0;
 }
 
-/** The same for a connection that ends then. */
+/** Opens a connection, checks whether the server sends a frame, and closes it again. */
 export async function getsConnection(address: string, shown: Shown, options?: ConnectionOptions): Promise<boolean> {
   const client = open(address, shown, options);
   const heard = await isHeard(client);
@@ -65,7 +65,7 @@ export class Visitor {
     if (secret !== undefined) this.#metadata.set(SECRET_HEADER, secret);
   }
 
-  /** Sends one message, and says how the call ended. OK: it was answered, or the stream goes on. */
+  /** Sends one message and returns the call's status. A stream that stays open counts as OK. */
   async call(path: string, message: Uint8Array = Buffer.alloc(0)): Promise<Answer> {
     const call = this.#begin(path);
     let answer: Answer | undefined;
@@ -79,13 +79,13 @@ export class Visitor {
     const begun = new Promise((resolve) => call.once('metadata', resolve));
     call.end(Buffer.from(message));
     await Promise.race([end, begun]);
-    // Whoever refuses a request does so at once: what it says comes before the answers to later calls.
+    // A server refuses a request at once, so a refusal would arrive before the responses to two later health checks.
     for (let i = 0; i < 2 && answer === undefined; i++) await Promise.race([end, this.#ping()]);
     call.cancel();
     return answer ?? { code: STATUS.OK, details: 'the stream goes on' };
   }
 
-  /** Asks for the health, which everybody may. */
+  /** Makes a health check, which needs no credential. */
   #ping(): Promise<void> {
     const call = this.#begin('/grpc.health.v1.Health/Check');
     call.on('error', () => undefined).resume();
@@ -106,7 +106,7 @@ export class Visitor {
   }
 }
 
-/** Calls the JSON gateway of a store over TLS. Resolves to the status of HTTP; 0 if the connection was cut. */
+/** Calls a store's JSON gateway over TLS. Returns the HTTP status, or 0 if the connection was closed. */
 export function post(address: string, path: string, body: string, { ca, pair }: Shown): Promise<number> {
   return new Promise((resolve) => {
     const options = { method: 'POST', agent: false, ca, cert: pair?.certificate, key: pair?.key };
@@ -120,7 +120,7 @@ export function post(address: string, path: string, body: string, { ca, pair }: 
   });
 }
 
-/** Whether a server agrees to a version of TLS. */
+/** Whether the server completes a handshake with this TLS version. */
 export function shakesHands(address: string, { ca, pair }: Shown, version: SecureVersion): Promise<boolean> {
   const [host = '', port] = address.split(':');
   const shown = pair === undefined ? {} : { cert: pair.certificate, key: pair.key };
@@ -136,7 +136,7 @@ export function shakesHands(address: string, { ca, pair }: Shown, version: Secur
   });
 }
 
-/** A session that a server lets a caller take up again. */
+/** Connects, and returns the TLS session that the server offers for resumption. */
 export async function sessionOf(address: string, shown: Shown): Promise<Buffer> {
   const client = open(address, shown);
   const session = new Promise<Buffer>((resolve) => client.socket.once('session', resolve));

@@ -1,4 +1,7 @@
-/** The two ways to install Synod. Both give the same names, and all parts: scaler, store, console, backup and network policies. */
+/**
+ * Installs Synod with Helm or with kustomize. Both create objects with the same names, and enable all components:
+ * scaler, store, console, backup and network policies.
+ */
 import { writeFileSync } from 'node:fs';
 import { join, relative } from 'node:path';
 import { TIMEOUT } from './kube.ts';
@@ -11,14 +14,14 @@ interface Changes {
 }
 
 export interface Installer {
-  /** Installs, or brings up to date. */
+  /** Installs Synod, or upgrades the existing installation. */
   apply(changes?: Changes): Promise<void>;
   uninstall(): Promise<void>;
-  /** Its own test, if it has one. */
+  /** Runs the installer's own test (`helm test`), if it has one. */
   test?(): Promise<void>;
 }
 
-/** So that ten members fit on two cores. */
+/** Resource requests that are small enough for ten members to fit on two cores. */
 const REQUESTS = { cpu: '100m', memory: '256Mi' };
 
 export function helm({ platform }: Kube): Installer {
@@ -42,7 +45,7 @@ export function helm({ platform }: Kube): Installer {
   };
 }
 
-/** `folder`: for the overlay. */
+/** Returns the kustomize installer, which writes its overlay to the given directory. */
 export function kustomize(kube: Kube, folder: string): Installer {
   const manifests = relative(folder, join(ROOT, 'deploy/kubernetes'));
   const small = [{ op: 'replace', path: '/spec/template/spec/containers/0/resources/requests', value: REQUESTS }];

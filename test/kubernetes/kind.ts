@@ -1,4 +1,7 @@
-/** The three nodes of deploy/kubernetes/kind, under a name of their own. */
+/**
+ * Runs the three-node kind cluster of deploy/kubernetes/kind, under a separate name so that it leaves the user's own
+ * cluster alone.
+ */
 import { mkdirSync } from 'node:fs';
 import { isInstalled } from './platform.ts';
 import type { Platform, PlatformOptions } from './platform.ts';
@@ -6,7 +9,7 @@ import { attempt, run } from './run.ts';
 
 const script = (name: string): string[] => ['env', 'SYNOD_KIND_CLUSTER=synod-test', `deploy/kubernetes/kind/${name}`];
 
-/** Undefined unless kind is installed and a container engine answers. */
+/** Returns the kind platform, or undefined unless kind is installed and Docker or podman is running. */
 export async function findKind({ state, build }: PlatformOptions): Promise<Platform | undefined> {
   const engine = isInstalled('kind') ? await findEngine() : undefined;
   if (engine === undefined) return undefined;

@@ -1,4 +1,4 @@
-/** What the scenarios ask of kubectl, in the namespace synod. A line of arguments is split at its spaces. */
+/** A wrapper around kubectl for the scenarios, in the namespace `synod`. Argument lines are split at spaces. */
 import type { IPod } from 'kubernetes-models/v1';
 import { eventually } from '../support/until.ts';
 import type { Platform } from './platform.ts';
@@ -7,16 +7,16 @@ import type { Ran } from './run.ts';
 
 export const ROLES = ['acceptor', 'proposer', 'learner'] as const;
 
-/** Only ends a run that hangs. */
+/** A timeout that only a hung run reaches. */
 const PATIENCE_MS = 600_000;
 export const TIMEOUT = `--timeout=${PATIENCE_MS / 1_000}s`;
 
-/** Each look may start programs, so it does not look often. */
+/** Waits for a condition. It polls only every three seconds, because each check may start programs. */
 export function until<T>(what: string, condition: () => Promise<T | false | undefined> | T): Promise<T> {
   return eventually(what, condition, PATIENCE_MS, 3_000);
 }
 
-/** Of `synodctl status --json`. */
+/** The output of `synodctl status --json`. */
 export interface Status {
   readonly canDecide: boolean | null;
   readonly summary: string;
@@ -45,7 +45,7 @@ export class Kube {
     return attempt(this.command(line), input);
   }
 
-  /** Objects without a namespace go to that of Synod. */
+  /** Applies objects. Those that specify no namespace go into `namespace`. */
   async apply(objects: string | object, namespace = 'synod'): Promise<void> {
     const input = typeof objects === 'string' ? objects : JSON.stringify(objects);
     await run(this.command(`apply --namespace=${namespace} --filename=-`), input);
@@ -55,7 +55,7 @@ export class Kube {
     return (JSON.parse(await this.kubectl(`get pods --output=json ${selector}`.trim())) as { items: IPod[] }).items;
   }
 
-  /** Resolves when all pods of these workloads are new and ready. By default, those are all. */
+  /** Waits until all pods of these workloads are updated and ready. The default is all StatefulSets and Deployments. */
   async rolledOut(workloads = 'statefulsets,deployments'): Promise<void> {
     await this.kubectl(`rollout status ${workloads} ${TIMEOUT}`);
   }
@@ -64,7 +64,7 @@ export class Kube {
     return this.kubectl(`exec deployment/synod-ctl -- synod ctl ${line}`);
   }
 
-  /** Undefined while no member answers. */
+  /** Returns the cluster's status, or undefined if no member responds. */
   async status(): Promise<Status | undefined> {
     const { out } = await this.attempt('exec deployment/synod-ctl -- synod ctl status --all --json');
     return out === '' ? undefined : (JSON.parse(out) as Status);

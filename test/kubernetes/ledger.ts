@@ -1,30 +1,30 @@
-/** What is concluded from the answers to writes, and from what the cluster holds afterwards. */
+/** Checks the responses to writes against what the cluster contains afterwards. */
 
-/** `grpc` proposes to a log, and `etcd` puts keys. */
+/** The two clients: `grpc` proposes to a log, and `etcd` puts keys. */
 export const CLIENTS = ['grpc', 'etcd'] as const;
 export type Client = (typeof CLIENTS)[number];
 
 export interface Held {
   readonly client: Client;
-  /** No two writes have the same. */
+  /** The value that was written. It is unique to this write. */
   readonly value: string;
-  /** Its slot, or its revision. */
+  /** The write's slot (for `grpc`) or revision (for `etcd`). */
   readonly place: number;
 }
 
 export interface Answer extends Omit<Held, 'place'> {
-  /** Milliseconds since 1970. */
+  /** The time of the response, in milliseconds since 1970. */
   readonly at: number;
-  /** Only if it was acknowledged. */
+  /** The slot or revision. Set only if the write was acknowledged. */
   readonly place?: number;
   readonly error?: string;
-  /** `none` if it failed, and is promised to have no effect. */
+  /** The outcome of a failed write. `none` guarantees that it had no effect. */
   readonly outcome?: string;
 }
 
 export const isAcknowledged = ({ place }: Answer): boolean => place !== undefined;
 
-/** What is wrong, a sentence each. */
+/** Describes each write that was lost, duplicated, moved, or applied despite outcome `none`. */
 export function faultsOf(answers: readonly Answer[], held: readonly Held[]): string[] {
   const places = new Map<string, number[]>();
   for (const { value, place } of held) places.set(value, [...(places.get(value) ?? []), place]);
@@ -37,7 +37,10 @@ export function faultsOf(answers: readonly Answer[], held: readonly Held[]): str
   });
 }
 
-/** The longest time between two acknowledgements of a client, of which the second is `answers[from]` or later. Milliseconds. */
+/**
+ * Returns the longest time between two consecutive acknowledgements to a client, in milliseconds. Only gaps that end at
+ * `answers[from]` or later count.
+ */
 export function longestGap(answers: readonly Answer[], client: Client, from: number): number {
   let longest = 0;
   let last: number | undefined;

@@ -1,4 +1,4 @@
-/** The pod in which two clients write throughout, and all that they were answered. */
+/** Manages the pod in which two clients write throughout the run, and collects their responses. */
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -12,7 +12,10 @@ import { fileOf } from './run.ts';
 const WRITES_MIN = 10;
 
 export class Load {
-  /** Of its log, and the prefix of its keys. A cluster that was kept has those of earlier runs. */
+  /**
+   * The name of the log and the prefix of the keys. It is unique, because a cluster left by `--keep` still has the data
+   * of earlier runs.
+   */
   readonly name = `load-${Date.now().toString(36)}`;
   readonly answers: Answer[] = [];
   readonly #kube: Kube;
@@ -23,7 +26,7 @@ export class Load {
     this.#kube = kube;
   }
 
-  /** Starts the pod, or starts it anew. */
+  /** Starts or restarts the pod. */
   async start(): Promise<void> {
     const kube = this.#kube;
     await this.stop();
@@ -45,7 +48,7 @@ export class Load {
     await this.#following;
   }
 
-  /** Resolves when each client has had some more writes acknowledged. */
+  /** Waits until each client has had WRITES_MIN more writes acknowledged. */
   async goesOn(): Promise<void> {
     const from = this.answers.length;
     await until('writes are acknowledged', () => {
@@ -55,14 +58,14 @@ export class Load {
     });
   }
 
-  /** Rejects unless every write that was acknowledged so far is in its place, once. */
+  /** Rejects unless every acknowledged write is present exactly once, at its reported slot or revision. */
   async check(): Promise<void> {
     const answers = this.answers.filter((each) => !this.#excused.has(each));
     const faults = faultsOf(answers, await this.#read());
     assert(faults.length === 0, `${faults.length} faults: ${faults.slice(0, 10).join('; ')}`);
   }
 
-  /** After a restore: those of these writes that the cluster does not hold are no fault. Resolves with their number. */
+  /** After a restore, exempts those of these writes that were lost from later checks. Returns how many were lost. */
   async excuseLost(answers: readonly Answer[]): Promise<number> {
     const held = new Set((await this.#read()).map(({ value }) => value));
     const lost = answers.filter((each) => isAcknowledged(each) && !held.has(each.value));

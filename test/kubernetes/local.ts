@@ -1,4 +1,7 @@
-/** A Kubernetes of one node in namespaces of its own (node/node.sh). It needs Linux and root, but no container engine and no registry. */
+/**
+ * Runs a single-node Kubernetes in separate Linux namespaces (see node/node.sh). It needs root, but no container engine
+ * or registry.
+ */
 import { spawn } from 'node:child_process';
 import { existsSync, mkdirSync, openSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -48,7 +51,7 @@ export class Local implements Platform {
     await eventually(`the node is ready; its logs are in ${state}`, isReady, START_MS_MAX, 500);
   }
 
-  /** The logs stay until the next start. */
+  /** Kills the node. Its logs remain until the next start. */
   async stop(): Promise<void> {
     const pid = this.#pid();
     if (pid !== undefined) process.kill(pid, 'SIGKILL');
@@ -69,7 +72,10 @@ export class Local implements Platform {
     return ['nsenter', '--target', String(pid), namespace, ...command];
   }
 
-  /** Of `unshare`, while it runs. Another process may have its number by now. */
+  /**
+   * Returns the pid of the node's `unshare` process, if that is running. It checks the command line, because the pid
+   * may have been reused.
+   */
   #pid(): number | undefined {
     const { state } = this.#options;
     try {

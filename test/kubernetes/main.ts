@@ -1,4 +1,4 @@
-/** `npm run e2e:kubernetes`: Synod on a real Kubernetes, through all scenarios, while two clients write. */
+/** `npm run e2e:kubernetes` installs Synod on a real Kubernetes, and runs all scenarios while two clients write. */
 import assert from 'node:assert/strict';
 import { homedir } from 'node:os';
 import { join, resolve } from 'node:path';
@@ -25,15 +25,15 @@ const SCENARIOS: readonly Scenario[] = [
 ];
 const EXIT = { ok: 0, failed: 1, usage: 64, missing: 69 };
 
-const HELP = `npm run e2e:kubernetes: installs Synod on a real Kubernetes, disturbs it while two clients write, and checks every write.
+const HELP = `npm run e2e:kubernetes: installs Synod on a real Kubernetes, injects faults while two clients write, and checks every write.
 It uses kind if that is installed and Docker or podman answers. Otherwise it starts one node in namespaces of its own, which takes Linux
 and root; \`.ci/nightly kubernetes\` installs the programs for that.
 
   --install HOW   helm (default) or kustomize
   --only PATTERN  only the scenarios whose names match
-  --keep          leave Kubernetes running. The next run uses it as it is, and removes it unless that has --keep, too
+  --keep          leave Kubernetes running. The next run reuses it, and removes it unless --keep is given again
   --down          only remove a Kubernetes that was kept
-  --no-build      take the image as it is, even if the sources have changed
+  --no-build      use the existing image, even if the sources have changed
   --folder DIR    for images and logs (default ~/.cache/synod-kubernetes)
 
 Scenarios:
@@ -42,7 +42,7 @@ ${SCENARIOS.map(({ name }) => `  ${name}`).join('\n')}
 Example:
   npm run e2e:kubernetes -- --install kustomize --only 'roll|kill'
 
-Exit codes: 0 all held; 1 something did not; 64 wrong usage; 69 a program is missing, and nothing was started.
+Exit codes: 0 all checks passed; 1 a check failed; 64 wrong usage; 69 a program is missing, and nothing was started.
 `;
 
 function readOptions() {
@@ -61,7 +61,7 @@ function readOptions() {
   return { ...values, scenarios, folder: resolve(values.folder) };
 }
 
-/** Resolves with its seconds. */
+/** Runs and logs one step. Returns its duration in seconds. */
 async function step(name: string, work: () => Promise<void>): Promise<number> {
   const began = performance.now();
   process.stdout.write(`── ${name}\n`);
@@ -71,7 +71,7 @@ async function step(name: string, work: () => Promise<void>): Promise<number> {
   return seconds;
 }
 
-/** Resolves with its row of the table. */
+/** Runs one scenario and checks all writes. Returns the scenario's row of the summary table. */
 async function play(scenario: Scenario, world: World): Promise<string[]> {
   const { kube, load } = world;
   const from = load.answers.length;
@@ -92,7 +92,7 @@ async function play(scenario: Scenario, world: World): Promise<string[]> {
   return [scenario.name, `${seconds} s`, ...gaps, String(acknowledged), String(answers.length - acknowledged)];
 }
 
-/** For whoever looks at a failure once the cluster is gone. */
+/** Prints logs, warnings and pods after a failure, because the cluster is about to be deleted. */
 async function tellState({ kube, load }: World): Promise<void> {
   const logs = 'logs --selector=app.kubernetes.io/part-of=synod --prefix --tail=3 --ignore-errors';
   for (const line of [logs, 'get events --field-selector=type=Warning', 'get pods --output=wide'])
@@ -103,7 +103,7 @@ async function tellState({ kube, load }: World): Promise<void> {
 async function main(options: ReturnType<typeof readOptions>): Promise<number> {
   const { folder, keep } = options;
   const state = join(folder, 'state');
-  // No program that this starts can reach a cluster of the user's.
+  // Use a private kubeconfig and drop Helm's variables, so that no child process can reach one of the user's clusters.
   process.env['KUBECONFIG'] = join(state, 'kubeconfig');
   process.env['KUBECACHEDIR'] = join(state, 'cache');
   for (const name of Object.keys(process.env)) if (name.startsWith('HELM_')) Reflect.deleteProperty(process.env, name);

@@ -1,4 +1,4 @@
-/** A real Kubernetes, which has the image synod:kind and a default StorageClass. */
+/** A real Kubernetes that has the image synod:kind and a default StorageClass. */
 import { spawnSync } from 'node:child_process';
 
 export interface Platform {
@@ -6,22 +6,22 @@ export interface Platform {
   /** Programs that must be on the PATH. */
   readonly needs: readonly string[];
   readonly images: { readonly prometheus: string; readonly s3: string };
-  /** Builds the image, and starts Kubernetes. One that was kept is taken as it is. */
+  /** Builds the image and starts Kubernetes. A cluster left by `--keep` is reused. */
   start(): Promise<void>;
   stop(): Promise<void>;
-  /** A command line under which a program reaches the API server. */
+  /** Wraps a command so that it can reach the API server. */
   towardsApi(command: readonly string[]): string[];
-  /** A command line under which a program runs on a node. */
+  /** Wraps a command so that it runs on a node. */
   onNode(node: string, command: readonly string[]): string[];
 }
 
 export interface PlatformOptions {
-  /** For images, which stay between runs, and for `state`. */
+  /** The directory for `state`, and for images that are cached between runs. */
   readonly folder: string;
-  /** The folder of this Kubernetes, where it writes `kubeconfig`. */
+  /** The directory for this cluster's own files, including `kubeconfig`. */
   readonly state: string;
   readonly build: boolean;
-  /** It outlives this process. */
+  /** Whether Kubernetes keeps running after this process exits. */
   readonly keep: boolean;
 }
 

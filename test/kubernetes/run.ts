@@ -1,4 +1,4 @@
-/** Programs and files, from the root of the repository. */
+/** Runs programs and reads files relative to the repository's root. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
@@ -18,13 +18,13 @@ export interface Ran {
 
 export async function attempt([program = '', ...args]: readonly string[], input = ''): Promise<Ran> {
   const child = spawn(program, args, { cwd: ROOT });
-  // A program may end before it has read its input; its exit code tells.
+  // Ignore EPIPE if the program exits without reading its input. The exit code reports any failure.
   child.stdin.on('error', () => undefined).end(input);
   const [out, err] = await Promise.all([text(child.stdout), text(child.stderr), once(child, 'close')]);
   return { code: child.exitCode, out, err };
 }
 
-/** Resolves with its output. Rejects with what it said if it fails. */
+/** Runs a command and returns its stdout. If the command fails, rejects with the end of its output. */
 export async function run(command: readonly string[], input?: string): Promise<string> {
   const { code, out, err } = await attempt(command, input);
   if (code !== 0) throw new Error(`${command.join(' ')}\n${out.slice(-4_000)}${err.slice(-4_000)}`);

@@ -1,4 +1,4 @@
-/** Lets Node import the tests and what they test: TypeScript as jest compiles it, and jest's globals from `globals.mjs`. */
+/** A module hook that resolves `@jest/globals` to `globals.mjs`, so that Node can import test files without jest. */
 import { registerHooks } from 'node:module';
 import '../unit/replica/typescript.mjs';
 

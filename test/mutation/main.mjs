@@ -1,4 +1,7 @@
-/** `npm run mutation`: Stryker over the heart and the journal, its score by file, and the mutants that no test noticed. */
+/**
+ * `npm run mutation` runs Stryker on the Paxos core and the journal. It prints the score of each file, and the mutants
+ * that no test detected.
+ */
 import { spawn } from 'node:child_process';
 import { existsSync, mkdirSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
@@ -14,7 +17,7 @@ const HELP = `usage: npm run mutation -- [--files GLOB] [--min SCORE] [--json]
 
 Changes the source in one small place at a time and runs the unit tests that reach it: a change that no test notices shows what is
 not tested. Takes from a minute (a small file) to hours (everything), on one core.
-  --files GLOB   what to change, default everything in shared/paxos and shared/journal; may be given again. A range of lines is
+  --files GLOB   the files to mutate; default everything in shared/paxos and shared/journal; may be given again. A range of lines is
                  file:FROM-TO
   --min SCORE    fails below this score, in percent (default 0)
   --json         one line of JSON at the end: the counts by file, and every mutant that no test noticed
@@ -43,7 +46,7 @@ function parse() {
   }
 }
 
-/** What Stryker says on its way goes to standard error, so that standard output holds the result alone. */
+/** Runs Stryker and returns its exit code. Its output goes to stderr, so that stdout has only our result. */
 async function stryker(files) {
   mkdirSync(join(ROOT, 'results/mutation'), { recursive: true });
   rmSync(REPORT, { force: true });

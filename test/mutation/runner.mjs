@@ -1,7 +1,7 @@
 /**
- * Runs the unit tests for Stryker in one warm process. Every test file is imported once, by Node itself, and all mutants are in what
- * it imports; a mutant is switched on by its id, and only the tests that reach it run, until one of them fails. That takes
- * milliseconds, where a new run of jest for each mutant takes seconds. The engine and `expect` are those of jest.
+ * A Stryker test runner that runs the unit tests in one long-lived process, using jest's engine and `expect`. Node
+ * imports each test file once, with all mutants compiled in. A mutant is activated by its id, and only the tests that
+ * cover it run, until one fails. That takes milliseconds per mutant, where starting jest would take seconds.
  */
 import { readdirSync } from 'node:fs';
 import { join, resolve } from 'node:path';
@@ -15,7 +15,7 @@ import {
 } from '@stryker-mutator/api/test-runner';
 import { addEventHandler, getState, resetState, run, setState } from 'jest-circus';
 
-/** Beyond this a test that waits for ever is ended by Stryker anyway. In ms. */
+/** The timeout of a test, in milliseconds. Stryker's own timeout also stops a test that hangs. */
 const TEST_TIMEOUT = 60_000;
 
 export const strykerValidationSchema = {
@@ -23,7 +23,7 @@ export const strykerValidationSchema = {
     unit: {
       type: 'object',
       properties: {
-        folders: { description: 'Folders of tests.', type: 'array', items: { type: 'string' } },
+        folders: { description: 'Directories of tests.', type: 'array', items: { type: 'string' } },
         last: {
           description: 'Test files that are slow, and run after all others.',
           type: 'array',
@@ -35,15 +35,18 @@ export const strykerValidationSchema = {
   },
 };
 
-/** What a mutant and the count of who reaches it read: Stryker's own object, in the one global scope that there is. */
+/** Stryker's global state. Instrumented code reads the active mutant from it, and records coverage in it. */
 const stryker = (globalThis.__stryker__ ??= {});
 
-/** The tests of a file, as jest's engine keeps them. */
+/** The tests of one file, with their jest-circus state. */
 class Suite {
   constructor(file, state) {
     this.file = file;
     this.state = state;
-    /** What a `beforeAll` of this file reaches is reached for each of its tests. */
+    /**
+     * The id under which coverage of `beforeAll` hooks is recorded. That coverage is later added to every test of the
+     * file.
+     */
     this.shared = `${file} beforeAll`;
     this.tests = testsOf(state.rootDescribeBlock);
     for (const test of this.tests) test.id = `${file} ${nameOf(test)}`;
@@ -56,11 +59,14 @@ export class UnitRunner {
   static inject = tokens(commonTokens.options);
   #options;
   #suites;
-  /** Names of tests of the suite that runs; the others are skipped. Emptied when one fails and the rest need not run. */
+  /**
+   * The names of the tests to run in the current suite. The set is cleared after a failure when bailing, which skips
+   * the rest.
+   */
   #wanted = new Set();
   #bail = false;
   #results = [];
-  /** Errors that nobody caught. They fail the test in which they come up, as in jest. */
+  /** Uncaught errors and unhandled rejections. As in jest, they fail the test during which they occur. */
   #stray = [];
   #suite;
 
@@ -92,7 +98,10 @@ export class UnitRunner {
     return { status: DryRunStatus.Complete, tests, mutantCoverage };
   }
 
-  /** `static` mutants act while files are imported: Stryker starts a new process for each of them, and this imports late. */
+  /**
+   * Runs the tests with one mutant active. A static mutant acts at import time, so Stryker starts a new process for it,
+   * and the files are imported only after its activation.
+   */
   async mutantRun({ activeMutant, testFilter, hitLimit, mutantActivation, disableBail }) {
     if (mutantActivation === 'runtime') await this.#load();
     stryker.hitCount = hitLimit === undefined ? undefined : 0;
@@ -148,7 +157,7 @@ export class UnitRunner {
       await run();
       if (bail && this.#results.some(({ status }) => status === TestStatus.Failed)) break;
     }
-    // Whatever a failed test left behind ends before the next mutant is switched on.
+    // Let the pending callbacks of a failed test run before the next mutant is activated.
     await new Promise((done) => setImmediate(done));
     return this.#results;
   }
@@ -166,7 +175,7 @@ export class UnitRunner {
         stryker.currentTestId = event.test.id;
         break;
       case 'test_done':
-        // Node tells of a rejection that nobody caught once the microtasks are through.
+        // Wait one turn, because Node reports unhandled rejections only after the microtask queue has drained.
         await new Promise((done) => setImmediate(done));
         stryker.currentTestId = undefined;
         this.#done(event.test);
@@ -198,7 +207,7 @@ function testsOf(block) {
   return block.children.flatMap((child) => (child.type === 'test' ? [child] : testsOf(child)));
 }
 
-/** The names of the blocks around a test and its own, as jest's engine joins them. */
+/** Returns a test's full name, including its enclosing `describe` blocks, as jest-circus forms it. */
 function nameOf(test) {
   const names = [];
   for (let at = test; at.parent !== undefined && at.name !== 'ROOT_DESCRIBE_BLOCK'; at = at.parent)

@@ -1,14 +1,17 @@
-/** A report of Stryker in short: counts by file, and each mutant that no test noticed. */
+/** Summarizes a Stryker report: counts by file, and each mutant that no test detected. */
 
 /**
- * Of all that counts, how much was noticed, in percent; NaN when nothing counts. A mutant that no test reaches counts against the
- * score; one that acts only while files are imported does not count.
+ * Returns the percentage of mutants that were detected, or NaN if there are none to count. A mutant that no test covers
+ * counts as undetected. One that acts only at import time is not counted.
  */
 export function scoreOf({ killed, timeout, survived, unreached }) {
   return ((killed + timeout) / (killed + timeout + survived + unreached)) * 100;
 }
 
-/** `files`: counts by path, sorted; `all`: their sum; `unnoticed`: where, what, and whether a test reaches it. */
+/**
+ * Returns the counts by path (`files`), their totals (`all`), and each undetected mutant with its location and whether
+ * a test covers it (`unnoticed`).
+ */
 export function summaryOf(report) {
   const files = {};
   const unnoticed = [];
@@ -52,7 +55,7 @@ function lineOf(path, { location, mutatorName, replacement, status }) {
   return { path, line, column, mutator: mutatorName, replacement, reached: status === 'Survived' };
 }
 
-/** The summary for people: the mutants, then a table. */
+/** Formats the summary as text: the undetected mutants, then a table of counts. */
 export function shown({ all, files, unnoticed }) {
   const lines = unnoticed.map(
     ({ path, line, column, mutator, replacement, reached }) =>
@@ -71,7 +74,7 @@ export function shown({ all, files, unnoticed }) {
   return `${[...lines, '', ...table].join('\n')}\n`;
 }
 
-/** One line of what stands there instead, without its indentation. */
+/** Shortens a mutant's replacement code to one line of at most 80 characters. */
 function short(text = '') {
   const flat = text.replaceAll(/\s+/g, ' ');
   return flat.length > 80 ? `${flat.slice(0, 79)}…` : flat;

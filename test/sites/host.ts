@@ -1,4 +1,6 @@
-/** One machine of a test: a namespace, a disk, and the members that run there as docs/run/deploy.md describes. */
+/**
+ * One simulated machine: a network namespace, a disk, and the members that run there as docs/run/deploy.md describes.
+ */
 import type { ChildProcess } from 'node:child_process';
 import { closeSync, cpSync, existsSync, mkdirSync, openSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
@@ -20,7 +22,7 @@ export interface HostOptions {
 }
 
 export class Host {
-  /** Its members have this id, too. */
+  /** The host's id, which is also the id of each member on it. */
   readonly id: number;
   readonly site: string;
   readonly address: string;
@@ -44,14 +46,14 @@ export class Host {
     return ROLES.filter((role) => existsSync(join(this.#clusterDir, `${role}-${this.id}`)));
   }
 
-  /** What its members have logged, in all their starts. */
+  /** Everything that the host's members have logged, across restarts. */
   get log(): string {
     return existsSync(this.#logFile) ? readFileSync(this.#logFile, 'utf8') : '';
   }
 
   /**
-   * Copies the directories of these members to the host, and runs them in one `synod node`. The default is all that do not run. To
-   * pause or kill a role by itself later, start it by itself.
+   * Copies these members' directories to the host, and runs them in one `synod node` process. The default is all roles
+   * that are not running. To pause or kill one role alone later, start it with its own call.
    */
   start(roles: readonly RoleName[] = this.roles.filter((role) => this.pid(role) === undefined)): void {
     if (roles.length === 0 || roles.some((role) => this.pid(role) !== undefined))
@@ -65,13 +67,15 @@ export class Host {
     for (const role of roles) this.#processes.set(role, child);
   }
 
-  /** The process of a role; undefined unless it runs. A member that has ended is never started again by itself. */
+  /**
+   * Returns the pid of a role's process, or undefined if it is not running. Members are never restarted automatically.
+   */
   pid(role: RoleName): number | undefined {
     const child = this.#processes.get(role);
     return child?.exitCode === null && child.signalCode === null ? child.pid : undefined;
   }
 
-  /** Ends a role, or all of them, and waits for that. Their data stays, so `start` restarts them. */
+  /** Kills one role, or all of them, and waits for the exit. The data remains, so `start` can restart them. */
   async kill(role?: RoleName, signal: NodeJS.Signals = 'SIGKILL'): Promise<void> {
     await Promise.all(this.#select(role).map((child) => end(child, signal)));
   }
@@ -84,7 +88,7 @@ export class Host {
     for (const child of this.#select(role)) child.kill('SIGCONT');
   }
 
-  /** Kills its members, and deletes their data. */
+  /** Kills the host's members and deletes their data. */
   async wipe(): Promise<void> {
     await this.kill();
     rmSync(join(this.#disk, 'data'), { recursive: true, force: true });

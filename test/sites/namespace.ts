@@ -1,6 +1,6 @@
 /**
- * A network namespace with the processes that run in it. It has no name and no route to the outside. The kernel ends its processes
- * when the test process ends, and then removes the namespace, so even a test that is killed leaves no network behind.
+ * An unnamed network namespace with no route to the outside, and the processes in it. When the test process exits, the
+ * kernel kills those processes and removes the namespace, so even a killed test leaves nothing behind.
  */
 import { spawn, spawnSync } from 'node:child_process';
 import type { ChildProcess, SpawnOptions } from 'node:child_process';
@@ -34,12 +34,12 @@ export class Namespace {
     return new Namespace(holder);
   }
 
-  /** `ip` accepts this in place of a name. */
+  /** The pid of the process that holds the namespace open. `ip` accepts it in place of a namespace's name. */
   get pid(): number {
     return this.#holder.pid as number;
   }
 
-  /** The child is the program itself, so signals reach it. */
+  /** Starts a program in the namespace. The wrappers exec the program, so signals to the child reach it directly. */
   spawn(command: readonly string[], options: SpawnOptions): ChildProcess {
     const enter = ['--target', String(this.pid), '--net', 'setpriv', '--pdeathsig', 'KILL'];
     // Variables of the test's shell, such as SYNOD_ENDPOINTS, must not reach the members.

@@ -8,7 +8,7 @@ import { Namespace, waitForOutput } from './namespace.ts';
 /** The priorities of the router's rules. The lowest that matches a packet applies. */
 const RULE = { unplugged: 10, withinSite: 20, cutOff: 30, afterDelay: 40, delayed: 50 };
 const DELAY_TABLE = 100;
-/** Large packets leave less work to delay.py. */
+/** Use large packets, so that delay.py has fewer to handle. */
 const MTU = 9_000;
 
 export interface Attached {
@@ -25,20 +25,22 @@ export class Network {
     this.#router = router;
   }
 
-  /** `delayMs` applies in each direction between two sites. */
+  /** Creates the router. `delayMs` is the one-way delay between any two sites. */
   static async create(delayMs: number): Promise<Network> {
     const router = await Namespace.create();
     try {
       await router.configure(
         'echo 1 >/proc/sys/net/ipv4/ip_forward',
-        // A delayed packet comes back on another device than the one that leads to its sender.
+        // Turn off reverse-path filtering: a delayed packet re-enters through the tun device, which is not the route to
+        // its sender.
         'for each in all default; do echo 0 >/proc/sys/net/ipv4/conf/$each/rp_filter; done',
         'ip tuntap add dev delay mode tun',
         `ip link set dev delay mtu ${MTU} txqueuelen 10000 up`,
         `ip route add default dev delay table ${DELAY_TABLE}`,
         `ip rule add priority ${RULE.afterDelay} iif delay lookup main`,
         `ip rule add priority ${RULE.delayed} to 10.0.0.0/8 lookup ${DELAY_TABLE}`,
-        // Without a route, the rules would go on and send a packet for an unknown address through the delay again.
+        // Drop packets for unknown addresses. Without a matching route they would fall through to the delay rule and
+        // loop.
         'ip route add blackhole 10.0.0.0/8',
       );
       const delay = ['python3', join(import.meta.dirname, 'delay.py'), 'delay', String(delayMs)];
@@ -80,7 +82,7 @@ export class Network {
     await this.#router.configure(...drop);
   }
 
-  /** Drops all packets of one host for ever, so that its peers do not even see their connections closed. */
+  /** Permanently drops all packets of one host, so that its peers do not even see their connections close. */
   async unplug(address: string): Promise<void> {
     await this.#router.configure(
       ...['from', 'to'].map((way) => `ip rule add priority ${RULE.unplugged} ${way} ${address} blackhole`),

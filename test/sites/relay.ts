@@ -23,7 +23,7 @@ export function relayToStore(namespace: Namespace, address: string, tls: TlsFile
   const ended = new Promise<never>((_, reject) => {
     child.once('exit', () => reject(new Error(`the relay to ${address} has ended`)));
   });
-  // After `close`, no call waits for this rejection.
+  // Avoid an unhandled rejection when `close` kills the relay and no call is pending.
   ended.catch(() => undefined);
   child.on('message', ({ id, told }: RelayedAnswer) => {
     waiting.get(id)?.(told);

@@ -14,7 +14,7 @@ import { relayToStore } from './relay.ts';
 
 export { namespacesMissing } from './namespace.ts';
 
-/** Between two sites, in each direction. */
+/** The one-way delay between two sites. */
 export const DELAY_MS = 10;
 
 export class Sites {
@@ -31,7 +31,7 @@ export class Sites {
     this.dir = join(this.#scratch.path, 'cluster');
   }
 
-  /** Makes the hosts 1, 2, … in these sites. Nothing runs on them yet. */
+  /** Creates hosts 1, 2, … in the given sites, without starting any members. */
   static async create(siteOfEachHost: readonly string[]): Promise<Sites> {
     await built();
     const sites = new Sites(await Network.create(DELAY_MS));
@@ -105,7 +105,10 @@ export class Sites {
     });
   }
 
-  /** Starts a writer and a reader on a host, which call its learner. So they are cut off together with their site. */
+  /**
+   * Starts a writer and a reader on a host. They call that host's learner, so they can still reach it when the site is
+   * cut off.
+   */
   startClients({ id, address, namespace }: Host): void {
     const file = (name: string): string => join(this.dir, 'client', name);
     const tls = { ca: file('ca.crt'), cert: file('tls.crt'), key: file('tls.key') };
@@ -121,7 +124,10 @@ export class Sites {
     return this.#network.setCutOff(site, false);
   }
 
-  /** These hosts vanish for ever with their data and clients, as in a fire: nobody sees a connection being closed. */
+  /**
+   * Permanently destroys these hosts with their data and clients, as a fire would: peers do not see any connection
+   * close.
+   */
   async destroy(hosts: readonly Host[]): Promise<void> {
     await Promise.all(hosts.map(({ address }) => this.#network.unplug(address)));
     await Promise.all(hosts.flatMap((host) => [host.wipe(), this.clients.remove(host.id)]));

@@ -1,6 +1,6 @@
 /**
- * Reserves ports that Linux also gives to outgoing connections. Each is made the local end of a connection to ourselves: the system then
- * gives it to no other connection, while a server can still listen on it, because Node binds with SO_REUSEADDR.
+ * Reserves fixed ports in Linux's ephemeral range. Each port becomes the local end of a loopback connection, so the
+ * kernel assigns it to no outgoing connection. A server can still listen on it, because Node binds with SO_REUSEADDR.
  */
 import { once } from 'node:events';
 import { connect, createServer } from 'node:net';
@@ -10,7 +10,10 @@ import { eventually } from '../support/cluster.ts';
 
 const HOST = '127.0.0.1';
 
-/** Waits for ports that are in use. Listening on `lock` makes two runs of a test take turns. Resolves with the release. */
+/**
+ * Reserves the ports, waiting for any that are in use. The port `lock` serves as a mutex between concurrent test runs.
+ * Returns a function that releases them all.
+ */
 export async function reservePorts(lock: number, ports: readonly number[]): Promise<() => void> {
   const server = await whenFree<Server>(lock, 'listening', () =>
     createServer((socket) => socket.on('error', () => undefined)).listen(lock, HOST),
@@ -21,7 +24,7 @@ export async function reservePorts(lock: number, ports: readonly number[]): Prom
       await whenFree(localPort, 'connect', () => connect({ host: HOST, port: lock, localAddress: HOST, localPort })),
     );
   return () => {
-    // A reset leaves nothing in TIME_WAIT for the next run.
+    // Close with a reset, so that no socket stays in TIME_WAIT and blocks the next run.
     for (const socket of sockets) socket.resetAndDestroy();
     server.close();
   };

@@ -1,4 +1,7 @@
-/** A store through etcd's JSON gateway, which is the same in every release. Bytes are base64 there, and 64-bit numbers are text. */
+/**
+ * A client of a store's JSON gateway, which is the same in every release. The gateway encodes bytes as base64, and
+ * 64-bit numbers as strings.
+ */
 import type { Cluster } from '../../services/local/cluster.ts';
 import { portOf } from '../../services/local/layout.ts';
 import { PORT_STEP } from '../../shared/machine/stores.ts';
@@ -40,7 +43,10 @@ export class Gateway {
     this.#token = token;
   }
 
-  /** Resolves once the learner serves that store: 0 is the default one, 1 the first that was created. */
+  /**
+   * Waits until a learner serves a store, and returns a client. `store` is 0 for the default store, and 1 for the first
+   * one created.
+   */
   static async of(cluster: Cluster, learner: number, store = 0): Promise<Gateway> {
     const { etcd = '' } = cluster.members.find(({ role, id }) => role === 'learner' && id === learner) ?? {};
     const address = `127.0.0.1:${portOf(etcd) + store * PORT_STEP}`;
@@ -58,12 +64,12 @@ export class Gateway {
     return new Gateway(this.address, token);
   }
 
-  /** Rejects with the store's own words. */
+  /** Calls a method. If it fails, rejects with the body of the response. */
   async call<T = Answer>(path: string, request: object = {}): Promise<T> {
     return (await (await this.#post(path, request)).json()) as T;
   }
 
-  /** Resolves with the new revision. */
+  /** Puts a key, and returns the new revision. */
   async put(key: string, value: string, lease?: string): Promise<number> {
     const { header } = await this.call('kv/put', { key: base64(key), value: base64(value), lease });
     return Number(header.revision);
@@ -74,7 +80,10 @@ export class Gateway {
     return found === undefined ? undefined : plain(found.value);
   }
 
-  /** The changes of all keys in these revisions. The last one must have some. */
+  /**
+   * Returns the events of all keys in the revisions `from` to `to`. Revision `to` must have an event, or this never
+   * returns.
+   */
   async events(from: number, to: number): Promise<StoreEvent[]> {
     const { body } = await this.#post('watch', { create_request: { ...ALL_KEYS, start_revision: from } });
     const events: StoreEvent[] = [];

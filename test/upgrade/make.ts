@@ -1,5 +1,6 @@
 /**
- * Has a release write the killed folder and the snapshot of `released`, and notes what it answers (README.md):
+ * Generates fixtures in `released` with an earlier release: the data directory of a killed cluster, a snapshot, and the
+ * expected contents of both. See README.md.
  *
  *   node scripts/run.mjs test/upgrade/make.ts CHECKOUT
  */
@@ -20,7 +21,10 @@ import { fill, furnish, writeUnlimited, writeVersioned } from './workload.ts';
 
 const WRITERS = 16;
 const WRITES = 500;
-/** A learner of 0.2.0 writes version 1 for five seconds while it has never heard one of the others. */
+/**
+ * A 0.2.0 learner that has never had contact with one of the other learners writes commands of version 1 for five
+ * seconds. This wait outlasts that.
+ */
 const UNHEARD_MS = 6_000;
 
 const [given] = process.argv.slice(2);
@@ -52,7 +56,7 @@ function synodctl({ portBase }: Local.Cluster, ...args: string[]): void {
   execFileSync(process.execPath, [program, ...args, '--port-base', String(portBase), '--timeout', '120']);
 }
 
-/** What the learners have on their disks. The second stops early. */
+/** Writes the data that reaches the learners' disks. Learner 2 is stopped early, so that its disk lags behind. */
 async function writeBase(cluster: Local.Cluster): Promise<void> {
   const first = await Gateway.of(cluster, 1);
   await furnish(first);
@@ -89,7 +93,7 @@ async function writeAndKill(cluster: Local.Cluster): Promise<Write[]> {
   await Promise.race([eventually('enough is written', () => acknowledged.length >= WRITES), ...writers]);
   await Promise.all(cluster.members.map(({ role, id }) => cluster.keepDown(role, id)));
   await ended;
-  // Before the supervisor tidies up.
+  // Archive the data now, before stopping the cluster lets the supervisor clean up.
   for (const name of ['logs', 'learner-3']) rmSync(join(data, name), { recursive: true, force: true });
   execFileSync('tar', ['-cf', archive, '--exclude=*.sock', '-C', path, 'data']);
   return acknowledged;
@@ -97,7 +101,7 @@ async function writeAndKill(cluster: Local.Cluster): Promise<Write[]> {
 
 try {
   await withCluster({}, writeBase);
-  // Learner 1 applies in memory alone, learner 2 stays down, and learner 3 is listed but never heard.
+  // Learner 1 applies commands only in memory, learner 2 stays down, and learner 3 is listed but never starts.
   const acknowledged = await withCluster(
     {
       learners: 3,

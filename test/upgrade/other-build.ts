@@ -1,4 +1,4 @@
-/** Makes other builds of the roles from the present sources, as earlier and later releases might be. */
+/** Builds the roles from the current sources with small edits, to imitate earlier or later releases. */
 import { symlinkSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { join, relative } from 'node:path';
@@ -15,7 +15,9 @@ export const UNNUMBERED: readonly Edit[] = [
   ['shared/wire/protocol.ts', /protocol === PROTOCOL/, 'true'],
 ];
 
-/** Writes `folder/services/ROLE/main.mjs` for each role. Throws if an edit finds nothing to replace. */
+/**
+ * Writes `services/ROLE/main.mjs` into the given directory, for each role. Throws if an edit finds nothing to replace.
+ */
 export async function buildWith(folder: string, roles: readonly string[], edits: readonly Edit[]): Promise<void> {
   const unused = new Set(edits);
   const editing: Plugin = {

@@ -1,4 +1,6 @@
-/** All that a store tells its root user, without what depends on the time or on the ports of the learners. */
+/**
+ * Reads the whole state of a store as its root user, omitting whatever depends on the time or on the learners' ports.
+ */
 import type { Cluster } from '../../services/local/cluster.ts';
 import { ALL_KEYS, Gateway, plain } from './gateway.ts';
 import type { KeyValue, Range, StoreEvent } from './gateway.ts';
@@ -6,7 +8,7 @@ import type { KeyValue, Range, StoreEvent } from './gateway.ts';
 /** What a snapshot holds. */
 export interface Contents {
   readonly keys: readonly KeyValue[];
-  /** By id. */
+  /** The leases, by id. */
   readonly leases: Readonly<Record<string, { readonly grantedTTL: string; readonly keys: readonly string[] }>>;
   /** The roles of each user, and the permissions of each role. */
   readonly users: Readonly<Record<string, unknown>>;
@@ -28,7 +30,7 @@ export interface Write {
   readonly revision: number;
 }
 
-/** The file `expected.json` beside a folder that was killed. */
+/** The contents of `expected.json`, which is archived with the data directory of a killed cluster. */
 export interface Expected {
   readonly states: readonly State[];
   /** Puts to the default store that were answered before the kill. */
@@ -58,7 +60,8 @@ export async function contentsOf(store: Gateway): Promise<Contents> {
 }
 
 export async function stateOf(store: Gateway): Promise<State> {
-  // First, because its reads are linearizable, and that of the hash is not.
+  // Read the contents first. Those reads are linearizable, so the learner is up to date for the hash request, which is
+  // not.
   const contents = await contentsOf(store);
   const hashed = await store.call<{ hash: number; hash_revision: string; compact_revision?: string }>(
     'maintenance/hashkv',
@@ -73,12 +76,12 @@ export async function stateOf(store: Gateway): Promise<State> {
     hash: hashed.hash,
     history: await store.events(Math.max(compacted, 0) + 1, revision),
     login: { enabled, authRevision },
-    // A learner enters its URLs anew at each start.
+    // Omit the URLs of learners (the members with a name), because a learner registers them again at each start.
     members: members.map(({ ID, name, ...rest }) => (name === undefined ? { ID, ...rest } : { ID, name })),
   };
 }
 
-/** Of the two stores of a folder that was killed. */
+/** Reads the states of both stores of the killed-cluster fixture, at one learner. */
 export function statesAt(cluster: Cluster, learner: number): Promise<State[]> {
   return Promise.all(
     [0, 1].map(async (store) => stateOf(await (await Gateway.of(cluster, learner, store)).as('root', 'rootpw'))),

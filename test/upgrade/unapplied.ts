@@ -1,4 +1,6 @@
-/** The commands of stores that the acceptors of a stopped cluster have chosen, and that are on no learner's disk. */
+/**
+ * Inspects a stopped cluster's disks for store commands that the acceptors have chosen but that no learner has saved.
+ */
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { dumpJournal } from '../../shared/journal/index.ts';
@@ -12,9 +14,12 @@ import { decodeRecord } from '../../shared/wire/codec/record.ts';
 import { Command } from '../../shared/wire/gen-store/synod/store/upgrade/v1/command.ts';
 
 export interface Unapplied {
-  /** Of the chosen commands, ascending, each once. */
+  /** The distinct versions of those commands, in ascending order. */
   readonly versions: readonly number[];
-  /** Votes without a majority. With one of these, what a start recovers would depend on who answers first. */
+  /**
+   * The number of votes without a majority. If there is one, what a restart recovers depends on which acceptors respond
+   * first.
+   */
   readonly undecided: number;
   /** For each learner, the first slot of each log that its disk lacks. */
   readonly positions: readonly ReadonlyMap<string, number>[];

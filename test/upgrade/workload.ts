@@ -1,9 +1,12 @@
-/** What `make.ts` writes to the stores. Where versions of commands differ, the requests are such that the difference shows in the keys. */
+/**
+ * The requests that `make.ts` sends to the stores. They are chosen so that applying a command with the wrong version's
+ * rules changes the resulting keys.
+ */
 import { ALL_KEYS, base64 } from './gateway.ts';
 import type { Gateway } from './gateway.ts';
 
 const TEN_YEARS = 315_360_000;
-/** Reading all of them is more work than an ordinary command has to spare. */
+/** A number of keys so large that reading them all exceeds the work budget of an ordinary command. */
 const MANY = 1_500;
 const TXN_OPS = 100;
 
@@ -19,7 +22,10 @@ async function putMany(store: Gateway, prefix: string): Promise<void> {
   }
 }
 
-/** Keys with history, two leases, and the users root and ann, who may use `ann/`. Login stays off. */
+/**
+ * Creates keys with history, two leases, and the users root and ann, who may read and write `ann/`. Authentication
+ * stays off.
+ */
 export async function furnish(store: Gateway): Promise<void> {
   for (const value of ['hello', 'Grüße 世界']) await store.put('greeting', value);
   await store.put('empty', '');
@@ -43,8 +49,8 @@ export async function fill(store: Gateway): Promise<void> {
 }
 
 /**
- * Transactions that read ever more, up to beyond the budget of a command. One that is put off is in the log twice, so a build that counts
- * work differently applies it twice, or not at all.
+ * Sends transactions that read more and more keys, until they exceed a command's work budget. A deferred transaction is
+ * in the log twice, so a build that counts work differently would apply it twice or not at all.
  */
 async function climb(store: Gateway, key: string, step: number, lease?: string): Promise<void> {
   for (let limit = step; limit <= MANY; limit += step)
@@ -53,7 +59,10 @@ async function climb(store: Gateway, key: string, step: number, lease?: string):
     });
 }
 
-/** For the seconds in which a learner writes version 1, which has no budget. */
+/**
+ * The writes for the first seconds, in which the learner still writes commands of version 1. That version has no work
+ * budget.
+ */
 export async function writeUnlimited(store: Gateway): Promise<void> {
   await climb(store, 'unlimited', MANY);
   for (const ID of ['3', '4']) await store.call('lease/grant', { ID, TTL: TEN_YEARS });
@@ -61,27 +70,27 @@ export async function writeUnlimited(store: Gateway): Promise<void> {
   await store.call('lease/revoke', { ID: '4' });
 }
 
-/** Needs versions 3 to 6 and 8. Switches login on. */
+/** The writes that need command versions 3 to 6 and 8. Enables authentication. */
 export async function writeVersioned(store: Gateway): Promise<void> {
-  // 3: budgets, and the clock that ends leases.
+  // Version 3: work budgets, and the clock that expires leases.
   await store.call('lease/grant', { ID: '5', TTL: 3 });
   await store.put('expires', 'soon', '5');
   await climb(store, 'limited', 10);
   await store.call('kv/deleterange', under('doomed'));
   await store.call('lease/keepalive', { ID: '1' });
-  // 4 and 5: members. A learner would take over one on its own host.
+  // Versions 4 and 5: members. They are on other hosts, because a learner would adopt a member on its own host.
   const add = (host: string): Promise<{ member: { ID: string } }> =>
     store.call('cluster/member/add', { peerURLs: [`http://${host}.invalid:2380`], isLearner: true });
   const [kept, removed] = [await add('kept'), await add('removed')];
   await store.call('cluster/member/update', { ID: kept.member.ID, peerURLs: ['http://moved.invalid:2380'] });
   await store.call('cluster/member/remove', { ID: removed.member.ID });
-  // 6: long keys, and a transaction that reads the past after a change.
+  // Version 6: long keys, and a transaction that reads an old revision after a write.
   for (const end of ['kept', 'deleted']) await store.put(`${'long'.repeat(100)}/${end}`, end);
   await store.call('kv/deleterange', { key: base64(`${'long'.repeat(100)}/deleted`) });
   await store.call('kv/txn', {
     success: [putOp('greeting', 'hallo'), { request_range: { ...ALL_KEYS, revision: 4 } }],
   });
-  // 8: costly requests of a user who is not root, with a lease.
+  // Version 8: expensive requests with a lease, from a user other than root.
   await store.call('auth/enable');
   await climb(await store.as('ann', 'annpw'), 'ann/searches', 100, '1');
 }

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# images.sh FOLDER NAME…  Makes the images that the node needs as FOLDER/NAME.tar, without a registry. Those that are up to date are
-# kept. Run it under `unshare --mount`, which keeps buildah's mounts from the machine.
+# images.sh DIR NAME…  Makes the images that the node needs as DIR/NAME.tar, without a registry. Those that are up to date are
+# kept. Run it under `unshare --mount`, so that buildah's mounts stay private.
 set -euo pipefail
 
 folder="$1"
@@ -34,7 +34,7 @@ wrap() {
   [ ! -e "$folder/$1.tar" ] || return 0
   program="$(command -v "$2")"
   install -D "$program" "$work/$1/bin/$2"
-  # With those of a shell, because ldd does not name the loader of a program that needs nothing else.
+  # Include a shell's libraries, because ldd omits the dynamic loader for a program that needs no other library.
   for library in $(ldd "$program" /bin/sh | grep -oP '/\S+(?= \()'); do install -D "$library" "$work/$1$library"; done
   commit "$1" --entrypoint "[\"/bin/$2\"]" "${@:3}"
   save "$1" "localhost/$1:test"
@@ -44,7 +44,7 @@ image_pause() { wrap pause sleep --cmd infinity; }
 image_prometheus() { wrap prometheus prometheus; }
 image_s3() { wrap s3 weed; }
 
-# In place of node:VERSION-bookworm-slim: Debian, with this machine's Node and npm.
+# Builds a substitute for node:VERSION-bookworm-slim: Debian, with this machine's Node and npm.
 image_base() {
   base="node-$(node --version)"
   ! buildah inspect --type image "localhost/$base" >/dev/null 2>&1 || return 0
@@ -56,7 +56,7 @@ image_base() {
   cp -r "$(dirname "$(readlink -f "$(command -v npm)")")/.." "$prefix/lib/node_modules/npm"
   ln -s ../lib/node_modules/npm/bin/npm-cli.js "$prefix/bin/npm"
   ln -s ../lib/node_modules/npm/bin/npx-cli.js "$prefix/bin/npx"
-  # The build trusts the authorities that this machine trusts: image_synod mounts them there.
+  # Let the build trust this machine's CA certificates, which image_synod mounts at that path.
   commit "$base" --env PATH=/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin --env NODE_EXTRA_CA_CERTS=/run/authorities.crt
 }
 
@@ -69,7 +69,7 @@ image_synod() {
   buildah build --layers --pull-never --build-arg "NODE_IMAGE=localhost/$base" --tag localhost/synod \
     --volume /etc/ssl/certs/ca-certificates.crt:/run/authorities.crt:ro --volume "$folder/npm:/root/.npm" \
     --file "$root/deploy/docker/Dockerfile" "$root"
-  # What a pod gets if it asks for synod:kind.
+  # Kubernetes resolves the image name synod:kind to this full name.
   save synod docker.io/library/synod:kind
   echo "$sources" >"$folder/synod.sources"
 }

@@ -21,7 +21,7 @@ isolate() {
     mkdir -p "$name"
     mount --bind "$name" "/$name"
   done
-  # The kubelet would set these for the whole machine. It finds them set, in plain files.
+  # The kubelet would change these sysctls for the whole machine. Mount plain files with the values it expects over them.
   while read -r name value; do
     echo "$value" >"sysctl-${name##*/}"
     mount --bind "sysctl-${name##*/}" "/proc/sys/$name"
@@ -37,7 +37,7 @@ TEXT
   mount --make-rshared /
 }
 
-# A bridge with no link to the outside.
+# Creates the pods' network: a bridge with no link to the outside.
 network() {
   ip link set lo up
   ip link add cni0 address 02:00:00:00:00:01 type bridge
@@ -73,7 +73,7 @@ control_plane() {
 
 runtime() {
   local image
-  # So runc goes on without cgroups.
+  # In rootless mode, runc continues even if it cannot set up cgroups.
   printf '#!/bin/sh\nexec runc --rootless=true "$@"\n' >/var/lib/runc-without-cgroups
   chmod +x /var/lib/runc-without-cgroups
   install -D "$here/bridge.conflist" /var/lib/cni/net.d/bridge.conflist
@@ -90,7 +90,7 @@ node() {
   kubectl wait --for=condition=Ready node/node --timeout=10m
 }
 
-# A folder for each claim.
+# Provisions a volume, backed by a directory, for each claim.
 provision() {
   local namespace name uid size
   local fields='{.metadata.namespace} {.metadata.name} {.metadata.uid} {.spec.resources.requests.storage}{"\n"}'
@@ -122,5 +122,5 @@ control_plane
 wait "$imported"
 node
 touch ready
-# The API server ends a watch after half an hour or so.
+# Restart the provisioner whenever the API server closes its watch, about every half hour.
 while :; do provision; sleep 1; done

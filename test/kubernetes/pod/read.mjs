@@ -1,4 +1,7 @@
-/** `node read.mjs NAME`, in the pod of the load: prints what the cluster holds of write.mjs, as a list of Held (ledger.ts). */
+/**
+ * `node read.mjs NAME` runs in the load pod. It prints the writes of write.mjs that the cluster contains, as a JSON
+ * list of `Held` (ledger.ts).
+ */
 import { connect } from '/synod/dist/shared/client/index.js';
 
 const [name] = process.argv.slice(2);

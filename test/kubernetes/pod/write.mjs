@@ -1,4 +1,7 @@
-/** `node write.mjs NAME`, in the pod of the load: two clients write until SIGTERM, and print an Answer (ledger.ts) for each write. */
+/**
+ * `node write.mjs NAME` runs in the load pod. Two clients write until SIGTERM, and print an `Answer` (ledger.ts) for
+ * each write.
+ */
 import { randomBytes } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
@@ -16,7 +19,8 @@ const pod = randomBytes(3).toString('hex');
 const synod = connect({ timeoutMs: TIMEOUT_MS });
 const propose = async (value) => (await synod.propose(name, value)).slot;
 
-// Not Synod's own client, which would repeat a put. Like etcd's client, this one waits for a connection and sends a put once.
+// Use plain grpc-js for puts, because Synod's client would retry them. Like etcd's client, this waits for a connection
+// and sends each put once.
 const files = ['CA', 'KEY', 'CERT'].map((file) => readFileSync(process.env[`SYNOD_TLS_${file}`]));
 const services = loadFileDescriptorSetFromBuffer(readFileSync('/synod/dist/synod.binpb'), { longs: Number });
 const KV = grpc.makeClientConstructor(services['etcdserverpb.KV'], 'etcdserverpb.KV');

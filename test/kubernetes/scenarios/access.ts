@@ -1,4 +1,4 @@
-/** Who gets what. */
+/** Scenarios for access control: a pod without credentials is refused, and Prometheus can scrape. */
 import assert from 'node:assert/strict';
 import { ROLES, TIMEOUT, until } from '../kube.ts';
 import type { Kube } from '../kube.ts';
@@ -55,7 +55,7 @@ export const stranger: Scenario = {
   },
 };
 
-/** The Prometheus of the overlay for kind. */
+/** Deploys the Prometheus of the kind overlay, and checks that it has metrics from every member. */
 export const scrape: Scenario = {
   name: 'Prometheus scrapes every member',
   async run({ kube }) {

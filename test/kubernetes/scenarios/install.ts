@@ -8,7 +8,7 @@ import type { Scenario, World } from './scenario.ts';
 
 const MEMBERS = `--selector=app.kubernetes.io/name=synod`;
 
-/** A cluster that was kept is brought up to date. */
+/** Installs Synod, or upgrades the installation in a cluster left by `--keep`. */
 export async function install({ kube, installer }: World): Promise<void> {
   if ((await kube.attempt('get statefulset synod-acceptor')).code !== 0) await prepareBackup(kube);
   await installer.apply();

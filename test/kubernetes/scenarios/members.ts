@@ -1,4 +1,4 @@
-/** What happens to members while the cluster goes on. */
+/** Scenarios in which members are restarted, killed, scaled or lose their volume, while the cluster stays available. */
 import assert from 'node:assert/strict';
 import { ROLES, TIMEOUT, until } from '../kube.ts';
 import type { Kube } from '../kube.ts';
@@ -15,7 +15,10 @@ export const rolls = ROLES.map((role): Scenario => ({
   },
 }));
 
-/** From the node: deleting a pod, even by force, lets the leader hand its logs over. */
+/**
+ * Kills the leader's container from its node. Deleting the pod, even by force, would let the leader hand over its logs
+ * gracefully.
+ */
 async function killLeader(kube: Kube, log: string): Promise<void> {
   const leader = (await kube.status())?.logs.find((each) => each.log === log)?.leader;
   assert(typeof leader === 'number', `${log} has a leader`);
@@ -57,7 +60,8 @@ export function scale(from: number, to: number): Scenario {
       await until(`there are ${to} pods`, async () => (await kube.pods(pods)).length === to);
       const ids = Array.from({ length: to }, (_, at) => at + 1);
       assert.deepEqual((await kube.status())?.configuration?.acceptors, ids);
-      // The chart scales the learners with the acceptors. One that stayed on the list of members would be shown as missing.
+      // The chart scales the learners with the acceptors. Check that removed learners have left the member list, where
+      // they would show as missing.
       const learners = Number(await kube.kubectl('get statefulset synod-learner --output=jsonpath={.spec.replicas}'));
       await until(`the cluster has ${learners} learners, and no others`, async () => {
         const listed = (await kube.status())?.members.filter(({ role }) => role === 'learner') ?? [];
@@ -67,7 +71,7 @@ export function scale(from: number, to: number): Scenario {
   };
 }
 
-/** As in the manual. Resolves when the new pod runs. */
+/** Deletes a pod and its volume claim, as the manual describes, and waits until the new pod has started. */
 async function loseVolume(kube: Kube, pod: string): Promise<void> {
   await kube.kubectl(`delete pvc data-${pod} --wait=false`);
   await kube.kubectl(`delete pod ${pod}`);
@@ -75,7 +79,7 @@ async function loseVolume(kube: Kube, pod: string): Promise<void> {
   await kube.kubectl(`wait --for=jsonpath={.status.containerStatuses[0].started}=true pod/${pod} ${TIMEOUT}`);
 }
 
-/** Only asks whether acceptor 1 may be evicted, as a drain would. */
+/** Asks with a dry run whether acceptor 1 may be evicted, as a node drain would try to. */
 async function mayEvict(kube: Kube): Promise<boolean> {
   const eviction = { apiVersion: 'policy/v1', kind: 'Eviction', metadata: { name: 'synod-acceptor-1' } };
   const path = '/api/v1/namespaces/synod/pods/synod-acceptor-1/eviction?dryRun=All';

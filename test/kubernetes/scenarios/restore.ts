@@ -1,4 +1,7 @@
-/** Disasters, and the way out that docs/run/kubernetes.md shows: its commands are read from there. */
+/**
+ * Disaster recovery scenarios. The recovery commands are read from docs/run/kubernetes.md, so that the manual itself is
+ * tested.
+ */
 import assert from 'node:assert/strict';
 import { TIMEOUT, until } from '../kube.ts';
 import type { Kube } from '../kube.ts';
@@ -8,10 +11,10 @@ import { fileOf, run } from '../run.ts';
 import { note } from './scenario.ts';
 import type { Scenario } from './scenario.ts';
 
-/** The backup's clock stamps a value when it arrives there, which is a little after its acknowledgement. */
+/** A margin for the backup's timestamps: it stamps a value on arrival, slightly after the value was acknowledged. */
 const LAG_MS = 5_000;
 
-/** Runs the block of the manual's section on restoring that has this text. */
+/** Runs the shell block that contains `text`, from the manual's section on restoring. */
 async function follow(kube: Kube, text: string): Promise<void> {
   const [, section = ''] = fileOf('docs/run/kubernetes.md').split('## Restore a cluster');
   const block = section.match(/(?<=```sh\n)[^`]*/g)?.find((each) => each.includes(text));
@@ -31,7 +34,10 @@ async function backedUp(kube: Kube): Promise<void> {
   });
 }
 
-/** Deletes these pods with their claims, and resolves when the new acceptors say that they wait. */
+/**
+ * Deletes the selected pods and their volume claims, and waits until all three new acceptors report an empty or lost
+ * disk.
+ */
 async function lose(kube: Kube, selector: string): Promise<void> {
   await kube.kubectl(`delete pvc --selector=${selector} --wait=false`);
   await kube.kubectl(`delete pods --selector=${selector} --now`);
@@ -51,7 +57,10 @@ async function recover(kube: Kube, load: Load, source: string): Promise<void> {
   await kube.rolledOut();
 }
 
-/** A disaster may cost the writes that were acknowledged after it began, or after the wait for the backup did, and no others. */
+/**
+ * Builds a scenario that calls `strike` and then restores the cluster from `source`. Only writes acknowledged after the
+ * scenario began may be lost.
+ */
 function disaster(
   name: string,
   source: 'backup' | 'learner-1',
@@ -76,7 +85,7 @@ function disaster(
 export const loseAll = disaster('lose all volumes, and restore the backup', 'backup', async (kube, load) => {
   await lose(kube, 'app.kubernetes.io/name=synod');
   const from = load.answers.length;
-  // Nor does init found a second cluster on the empty volumes.
+  // Check that running the init job again does not create a second cluster on the empty volumes.
   await kube.kubectl('create job again --from=cronjob/synod-renew');
   await kube.kubectl(`wait job/again --for=condition=Complete ${TIMEOUT}`);
   await kube.kubectl('delete job again');

@@ -8,10 +8,10 @@ export interface World {
   readonly installer: Installer;
 }
 
-/** It begins and ends with a healthy cluster of three acceptors. After it, main.ts checks every write. */
+/** One step of the end-to-end test. It begins and ends with a healthy cluster, and main.ts then checks every write. */
 export interface Scenario {
   readonly name: string;
-  /** The cluster is down for a while. In any other scenario, no write may fail. */
+  /** Set if the scenario takes the cluster down for a while. In all other scenarios, no write may fail. */
   readonly isOutage?: true;
   run(world: World): Promise<void>;
 }
