@@ -78,11 +78,11 @@ async function play(argv: readonly string[], io: Io): Promise<number> {
       io.err(`The cluster that runs cannot show this: ${messageOf(error)}`);
     }
   io.err(`${isThere ? 'S' : 'No cluster runs there: s'}tarting one for this, and stopping it at the end …`);
-  const folder = mkdtempSync(join(tmpdir(), 'synod-demo-'));
+  const directory = mkdtempSync(join(tmpdir(), 'synod-demo-'));
   let cluster: Cluster | undefined;
   try {
     const acceptors = DEMOS[name]?.acceptors?.started;
-    const data = join(folder, 'data');
+    const data = join(directory, 'data');
     cluster = await startCluster({
       data,
       portBase: 'free',
@@ -94,7 +94,7 @@ async function play(argv: readonly string[], io: Io): Promise<number> {
     return await demo(name, options, await contextFor(cluster, found), killer(cluster));
   } finally {
     await cluster?.stop();
-    rmSync(folder, { recursive: true, force: true });
+    rmSync(directory, { recursive: true, force: true });
   }
 }
 

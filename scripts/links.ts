@@ -104,8 +104,8 @@ export function withLinks(page: string, read: Read): string {
 
 function main(): void {
   const read: Read = (path) => readFileSync(path, 'utf8');
-  const pages = ['docs/learn/en', 'docs/learn/zh-CN'].flatMap((folder) =>
-    readdirSync(folder).map((name) => `${folder}/${name}`),
+  const pages = ['docs/learn/en', 'docs/learn/zh-CN'].flatMap((directory) =>
+    readdirSync(directory).map((name) => `${directory}/${name}`),
   );
   const stale = pages.filter((path) => withLinks(read(path), read) !== read(path));
   for (const path of stale) writeFileSync(path, withLinks(read(path), read));

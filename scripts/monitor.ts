@@ -82,17 +82,17 @@ async function main(argv: readonly string[], root: string): Promise<void> {
     process.stderr.write(`npm run monitor: ${messageOf(error)}\n`);
     process.exit(EXIT.failed);
   }
-  process.stdout.write(`${monitor.said}\n`);
-  const words = await Promise.race([asked, monitor.prometheus.ended]);
-  if (words !== undefined) process.stderr.write(`npm run monitor: Prometheus ended: ${words}\n`);
+  process.stdout.write(`${monitor.readyText}\n`);
+  const lastOutput = await Promise.race([asked, monitor.prometheus.ended]);
+  if (lastOutput !== undefined) process.stderr.write(`npm run monitor: Prometheus ended: ${lastOutput}\n`);
   await monitor.stop();
-  process.exit(words === undefined ? EXIT.ok : EXIT.failed);
+  process.exit(lastOutput === undefined ? EXIT.ok : EXIT.failed);
 }
 
 export interface Monitor {
   readonly prometheus: RunningPrometheus;
   /** The text to print once Prometheus is ready. */
-  readonly said: string;
+  readonly readyText: string;
   stop(): Promise<void>;
 }
 
@@ -111,8 +111,8 @@ export async function startMonitor(options: MonitorOptions, root: string): Promi
       'UNAVAILABLE',
       `port ${port} of 127.0.0.1 is in use; choose another: npm run monitor -- --port ${port + 1}`,
     );
-  const folder = join(resolve(options.data), 'prometheus');
-  const configFile = join(folder, 'prometheus.yaml');
+  const directory = join(resolve(options.data), 'prometheus');
+  const configFile = join(directory, 'prometheus.yaml');
   let targets = await findTargets(options['port.base']);
   const write = (): void => {
     const { cluster, interval: intervalSeconds } = options;
@@ -121,10 +121,10 @@ export async function startMonitor(options: MonitorOptions, root: string): Promi
       prometheusConfig({ cluster, targets: targets.all, ruleFiles: join(root, RULES), intervalSeconds, tls }),
     );
   };
-  makeDirectory(folder);
+  makeDirectory(directory);
   write();
-  const prometheus = await startPrometheus({ program, configFile, data: join(folder, 'tsdb'), port });
-  const look = async (): Promise<void> => {
+  const prometheus = await startPrometheus({ program, configFile, data: join(directory, 'tsdb'), port });
+  const discover = async (): Promise<void> => {
     const now = await findTargets(options['port.base']);
     // Never remove a target: a member that disappears should show as down and raise an alert.
     const all = [...new Set([...targets.all, ...now.all])];
@@ -135,13 +135,13 @@ export async function startMonitor(options: MonitorOptions, root: string): Promi
   };
   const timer = setInterval(() => {
     // Ignore a failed search for members. The current targets stay, and the next interval tries again.
-    look().catch(() => undefined);
+    discover().catch(() => undefined);
   }, 5 * DEFAULT_TIMING.tickMs);
   return {
     prometheus,
-    said: options.json
-      ? JSON.stringify({ url: prometheus.url, cluster: options.cluster, targets: targets.all, folder })
-      : readyLines(prometheus.url, options, targets, folder),
+    readyText: options.json
+      ? JSON.stringify({ url: prometheus.url, cluster: options.cluster, targets: targets.all, folder: directory })
+      : readyLines(prometheus.url, options, targets, directory),
     stop: async () => {
       clearInterval(timer);
       await prometheus.stop();
@@ -174,7 +174,7 @@ async function findTargets(base: number): Promise<Targets> {
   };
 }
 
-function readyLines(url: string, options: MonitorOptions, { all, listening }: Targets, folder: string): string {
+function readyLines(url: string, options: MonitorOptions, { all, listening }: Targets, directory: string): string {
   const graph = encodeURIComponent('sum by (outcome) (rate(synod_proposer_proposals_total{protocol!="probe"}[1m]))');
   const rows = [
     [`${url}/alerts`, 'what is wrong; docs/run/alerts.md says what to do'],
@@ -185,7 +185,7 @@ function readyLines(url: string, options: MonitorOptions, { all, listening }: Ta
     listening === 0
       ? `Nobody listens on port base ${options['port.base']} yet: start a cluster with npm start. Prometheus waits for ${all.length} members.`
       : `Prometheus scrapes ${listening} members on port base ${options['port.base']} every ${options.interval} s.`,
-    `What it stores is in ${folder}. Open:`,
+    `What it stores is in ${directory}. Open:`,
     '',
     ...rows.map(([address, what]) => `  ${what}:\n    ${address}`),
     '',

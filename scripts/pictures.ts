@@ -15,9 +15,9 @@ const ROOT = join(import.meta.dirname, '..');
 const ROWS = { min: 15, max: 20 };
 const TRIES_MAX = 8;
 
-const folder = process.argv[2] ?? join(ROOT, 'docs', 'learn', 'pictures');
+const directory = process.argv[2] ?? join(ROOT, 'docs', 'learn', 'pictures');
 for (const name of ['basic', 'multi', 'partition', 'learner', 'fast']) {
-  const file = join(folder, `${name}.svg`);
+  const file = join(directory, `${name}.svg`);
   for (let tries = 1; ; tries++) {
     const code = await play([join(ROOT, 'scripts', 'demo.ts'), name, '--svg', file, '--alone', '--fast']);
     if (code !== 0) fail(`${file} is not fit to be committed: the demonstration ended with ${code}`);

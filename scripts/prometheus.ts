@@ -17,8 +17,8 @@ export const HOW_TO_GET =
 export function findProgram(name: 'prometheus' | 'promtool'): string | undefined {
   return (process.env['PATH'] ?? '')
     .split(delimiter)
-    .filter((folder) => folder !== '')
-    .map((folder) => join(folder, name))
+    .filter((directory) => directory !== '')
+    .map((directory) => join(directory, name))
     .find((path) => {
       try {
         accessSync(path, constants.X_OK);
@@ -55,7 +55,7 @@ export interface RunningPrometheus {
 }
 
 /** How many trailing characters of Prometheus's output are retained, to be shown when it exits. */
-const WORDS_MAX = 2_000;
+const OUTPUT_CHARS_MAX = 2_000;
 
 /** Starts Prometheus and waits until it is ready. Throws UNAVAILABLE if it exits first or takes too long. */
 export async function startPrometheus(options: PrometheusOptions): Promise<RunningPrometheus> {
@@ -70,20 +70,20 @@ export async function startPrometheus(options: PrometheusOptions): Promise<Runni
     ],
     { stdio: ['ignore', 'pipe', 'pipe'] },
   );
-  let words = '';
+  let tail = '';
   for (const stream of [child.stdout, child.stderr])
-    stream.setEncoding('utf8').on('data', (text: string) => (words = (words + text).slice(-WORDS_MAX)));
+    stream.setEncoding('utf8').on('data', (text: string) => (tail = (tail + text).slice(-OUTPUT_CHARS_MAX)));
   const state = { isOver: false };
   const ended = new Promise<string>((resolve) => {
-    const end = (said: string): void => {
+    const end = (output: string): void => {
       state.isOver = true;
-      resolve(said);
+      resolve(output);
     };
     child.on('error', (error) => {
       end(error.message);
     });
     child.on('close', () => {
-      end(words.trim());
+      end(tail.trim());
     });
   });
   const stop = async (msMax = 10_000): Promise<void> => {

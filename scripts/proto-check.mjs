@@ -33,25 +33,25 @@ function fail(message) {
 }
 
 /** Reads all TypeScript files below a directory into a map from relative path to content. */
-function contents(folder) {
-  const names = readdirSync(folder, { recursive: true, encoding: 'utf8' }).filter((name) => name.endsWith('.ts'));
-  return new Map(names.sort().map((name) => [name, readFileSync(join(folder, name), 'utf8')]));
+function contents(directory) {
+  const names = readdirSync(directory, { recursive: true, encoding: 'utf8' }).filter((name) => name.endsWith('.ts'));
+  return new Map(names.sort().map((name) => [name, readFileSync(join(directory, name), 'utf8')]));
 }
 
 function checkGenerated(generated, template) {
-  const folder = mkdtempSync(join(tmpdir(), 'synod-gen-'));
+  const directory = mkdtempSync(join(tmpdir(), 'synod-gen-'));
   // Clean up in an exit handler, because `fail` calls process.exit, which skips `finally` blocks.
-  process.on('exit', () => rmSync(folder, { recursive: true }));
-  buf('the code cannot be generated', ['generate', '--template', template, '-o', folder]);
+  process.on('exit', () => rmSync(directory, { recursive: true }));
+  buf('the code cannot be generated', ['generate', '--template', template, '-o', directory]);
   const now = contents(join(root, generated));
-  const fresh = contents(join(folder, generated));
+  const fresh = contents(join(directory, generated));
   const wrong = [...new Set([...now.keys(), ...fresh.keys()])].filter((name) => now.get(name) !== fresh.get(name));
   if (wrong.length > 0) fail(`${generated} is out of date, run npm run gen: ${wrong.join(', ')}`);
 }
 
 buf('the .proto files break a rule of style', ['lint']);
 buf('the .proto files are not formatted, run node_modules/.bin/buf format -w', ['format', '--diff', '--exit-code']);
-for (const [folder, template] of Object.entries(GENERATED)) checkGenerated(folder, template);
+for (const [directory, template] of Object.entries(GENERATED)) checkGenerated(directory, template);
 if (existsSync(join(root, baseline)))
   buf(`a change breaks programs or disks of the last release (${baseline})`, ['breaking', '--against', baseline]);
 else if (!process.argv.includes('--release')) fail(`${baseline} is missing: restore it from the repository`);

@@ -37,7 +37,7 @@ type Start = (options: ClusterOptions) => Promise<Cluster>;
 /** Compares this build with the one in `other`, a checkout of another version that has been built. */
 export async function measureAgainst(
   other: string,
-  folder: string,
+  directory: string,
   options: BenchOptions,
   signal: AbortSignal,
   say: (line: string) => void,
@@ -45,22 +45,22 @@ export async function measureAgainst(
   const file = join(resolve(other), 'dist/services/local/cluster.js');
   if (!existsSync(file)) throw new Error(`${other} has no build: run npm start there first`);
   const { startCluster: start } = (await import(pathToFileURL(file).href)) as { startCluster: Start };
-  return measureBoth([startCluster, start], folder, options, signal, say);
+  return measureBoth([startCluster, start], directory, options, signal, say);
 }
 
 /** Compares this build with TLS against the same build without TLS. */
 export function measureTls(
-  folder: string,
+  directory: string,
   options: BenchOptions,
   signal: AbortSignal,
   say: (line: string) => void,
 ): Promise<Compared[]> {
-  return measureBoth([(of) => startCluster({ ...of, tls: true }), startCluster], folder, options, signal, say);
+  return measureBoth([(of) => startCluster({ ...of, tls: true }), startCluster], directory, options, signal, say);
 }
 
 async function measureBoth(
   starts: readonly [Start, Start],
-  folder: string,
+  directory: string,
   options: BenchOptions,
   signal: AbortSignal,
   say: (line: string) => void,
@@ -68,7 +68,7 @@ async function measureBoth(
   const clusters: Cluster[] = [];
   try {
     for (const [at, start] of starts.entries())
-      clusters.push(await start({ data: join(folder, `data-${at}`), portBase: 'free', signal }));
+      clusters.push(await start({ data: join(directory, `data-${at}`), portBase: 'free', signal }));
     const [mine, theirs] = clusters as [Cluster, Cluster];
     for (const cluster of clusters)
       await run({ name: '', kind: 'unary', lanes: 100, valueBytes: 64 }, cluster, options);

@@ -29,7 +29,7 @@ const BACKUP_MS_MAX = 3_600_000;
 
 /** Runs both measurements, and returns their tables as lines of Markdown. */
 export async function measureBackup(
-  folder: string,
+  directory: string,
   options: BenchOptions,
   signal: AbortSignal,
   say: Say,
@@ -41,21 +41,21 @@ export async function measureBackup(
   ] as const) {
     if (options.only?.test(name) === false) continue;
     say('Starting a cluster …');
-    const side = await startSynod(join(folder, name, 'data'), false, signal);
+    const side = await startSynod(join(directory, name, 'data'), false, signal);
     let stopped: Promise<void> | undefined;
     const stop = (): Promise<void> => (stopped ??= side.stop());
     lines.push(
-      ...(await measure({ ...side, stop }, join(folder, name), { ...options, signal }, say).finally(stop)),
+      ...(await measure({ ...side, stop }, join(directory, name), { ...options, signal }, say).finally(stop)),
       '',
     );
-    rmSync(join(folder, name), { recursive: true });
+    rmSync(join(directory, name), { recursive: true });
   }
   return lines;
 }
 
 type Options = BenchOptions & { readonly signal: AbortSignal };
 
-async function measurePuts(side: Started<Cluster>, folder: string, options: Options, say: Say): Promise<string[]> {
+async function measurePuts(side: Started<Cluster>, directory: string, options: Options, say: Say): Promise<string[]> {
   const store = await side.store();
   await prepareStore(store);
   const run = async (follower?: number): Promise<{ rate: number; membersUs: number; followerUs: number }> => {
@@ -87,7 +87,7 @@ async function measurePuts(side: Started<Cluster>, folder: string, options: Opti
     say(`Pair ${pair + 1} of ${options.pairs} …`);
     // Alternate which run comes first, because the store grows from run to run.
     const early = pair % 2 === 0 ? await run() : undefined;
-    const followed = await withFollower(side.cluster!, join(folder, 'backup'), run);
+    const followed = await withFollower(side.cluster!, join(directory, 'backup'), run);
     pairs.push({ followed, alone: early ?? (await run()) });
   }
   const median = (values: number[]): number => {
@@ -143,10 +143,15 @@ async function withFollower<T>(cluster: Cluster, to: string, use: (pid: number |
   }
 }
 
-async function measureRestore(side: Started<Cluster>, folder: string, options: Options, say: Say): Promise<string[]> {
+async function measureRestore(
+  side: Started<Cluster>,
+  directory: string,
+  options: Options,
+  say: Say,
+): Promise<string[]> {
   const { megabytes, etcdutl, signal } = options;
   const cluster = side.cluster!;
-  const [backup, file] = [join(folder, 'backup'), join(folder, 'etcd.snapshot')];
+  const [backup, file] = [join(directory, 'backup'), join(directory, 'etcd.snapshot')];
   say(`Writing ${megabytes} MB …`);
   const [address = ''] = (await side.store()).addresses;
   await at(address, undefined, async (store) => {
@@ -164,10 +169,10 @@ async function measureRestore(side: Started<Cluster>, folder: string, options: O
     timed(process.execPath, [SYNOD, 'ctl', ...args], envOf(cluster), signal);
   if (etcdutl !== undefined) await ctl('snapshot', 'save', file, '--format', 'etcd');
   await side.stop();
-  rmSync(join(folder, 'data'), { recursive: true });
+  rmSync(join(directory, 'data'), { recursive: true });
   say('Restoring …');
-  const ours = await ctl('backup', 'restore', backup, '--into', join(folder, 'restored'));
-  const theirs = ['snapshot', 'restore', file, '--data-dir', join(folder, 'etcd')];
+  const ours = await ctl('backup', 'restore', backup, '--into', join(directory, 'restored'));
+  const theirs = ['snapshot', 'restore', file, '--data-dir', join(directory, 'etcd')];
   return [
     `| ${megabytes} MB in values of ${VALUE_BYTES} B | seconds | peak memory, without mapped files | with them |`,
     '| --- | --: | --: | --: |',
@@ -186,13 +191,13 @@ function envOf({ portBase, secret }: Cluster): NodeJS.ProcessEnv {
 async function timed(program: string, args: string[], env: NodeJS.ProcessEnv, signal: AbortSignal): Promise<string> {
   const began = performance.now();
   const child = spawn(program, args, { env, signal, stdio: ['ignore', 'ignore', 'pipe'] });
-  let [said, anonymous, resident] = ['', 0, 0];
-  child.stderr.on('data', (bytes) => (said += String(bytes)));
+  let [stderr, anonymous, resident] = ['', 0, 0];
+  child.stderr.on('data', (bytes) => (stderr += String(bytes)));
   const timer = setInterval(() => {
     const { anonymousBytes, rssBytes } = usageOf(child.pid);
     [anonymous, resident] = [Math.max(anonymous, anonymousBytes), Math.max(resident, rssBytes)];
   }, 20);
   const [code] = (await once(child, 'close').finally(() => clearInterval(timer))) as [number | null];
-  if (code !== 0) throw new SynodError('FAILED_PRECONDITION', `${program} ${args.join(' ')} has failed: ${said}`);
+  if (code !== 0) throw new SynodError('FAILED_PRECONDITION', `${program} ${args.join(' ')} has failed: ${stderr}`);
   return `${((performance.now() - began) / 1_000).toFixed(2)} | ${bytesText(anonymous)} | ${bytesText(resident)}`;
 }

@@ -53,7 +53,7 @@ const WARM_UP_PART = { synod: 1, etcd: 0.1 };
 
 /** Runs the comparison. The first argument is an empty directory on the disk to measure. */
 export async function measureCompare(
-  folder: string,
+  directory: string,
   options: BenchOptions,
   signal: AbortSignal,
   say: (line: string) => void,
@@ -73,7 +73,7 @@ export async function measureCompare(
     signal,
     keys,
     start: async (name) => {
-      const data = mkdtempSync(join(folder, `${name}-`));
+      const data = mkdtempSync(join(directory, `${name}-`));
       const side = await (name === 'synod'
         ? (node ? startHosts : startSynod)(data, tls, signal)
         : startEtcd(path, data, tls));

@@ -29,8 +29,12 @@ const BATCH = 1_000;
 /** Save and trim the replica once per this many batches, about as often as a learner does at full load. */
 const SAVED = 50;
 
-export async function measureCopy(folder: string, commands: number, say: (line: string) => void): Promise<CopyResult> {
-  const [from, to] = [await open(join(folder, 'from'), '1'), await open(join(folder, 'to'), '2')];
+export async function measureCopy(
+  directory: string,
+  commands: number,
+  say: (line: string) => void,
+): Promise<CopyResult> {
+  const [from, to] = [await open(join(directory, 'from'), '1'), await open(join(directory, 'to'), '2')];
   say(`Applying ${commands} commands …`);
   const applySeconds = await timed(() => applyAll(from, commands));
   const { first = 0, next = 0 } = from.progress(LOG) ?? {};
@@ -53,9 +57,9 @@ export async function measureCopy(folder: string, commands: number, say: (line: 
   return { commands, counters: COUNTERS, bytes, applySeconds, copySeconds };
 }
 
-function open(folder: string, learner: string): Promise<Replica> {
+function open(directory: string, learner: string): Promise<Replica> {
   const identity = { cluster: 'bench', learner, disk: learner.repeat(32) };
-  return openReplica({ directory: folder, identity, machineOf: () => counters() });
+  return openReplica({ directory, identity, machineOf: () => counters() });
 }
 
 async function timed(work: () => Promise<void>): Promise<number> {

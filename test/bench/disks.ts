@@ -55,14 +55,14 @@ export async function measureDisks(
   const faults: string[] = [];
   let chosen = 0;
   const look = async (): Promise<void> => {
-    let told = 0;
+    let nextReport = 0;
     while (!isOver()) {
       await wait(Math.min(LOOK_MS, ms / 40));
       const part = (performance.now() - began) / ms;
       const bytes = sizes(cluster);
       samples.push({ part, bytes });
-      if (part * 20 < told) continue;
-      told = Math.floor(part * 20) + 1;
+      if (part * 20 < nextReport) continue;
+      nextReport = Math.floor(part * 20) + 1;
       say(
         `${(part * minutes).toFixed(0)} min, ${chosen} values: ${[...bytes].map(([name, size]) => `${name} ${mib(size)}`).join(', ')}`,
       );
@@ -151,10 +151,10 @@ export function sizes(cluster: Cluster): Map<string, number> {
 }
 
 /** Returns the disk usage of a directory tree. Tolerates files that are deleted during the scan. */
-function sizeOf(folder: string): number {
+function sizeOf(directory: string): number {
   let bytes = 0;
-  for (const entry of readdirSync(folder, { withFileTypes: true })) {
-    const path = join(folder, entry.name);
+  for (const entry of readdirSync(directory, { withFileTypes: true })) {
+    const path = join(directory, entry.name);
     if (entry.isDirectory()) bytes += sizeOf(path);
     else bytes += (statSync(path, { throwIfNoEntry: false })?.blocks ?? 0) * 512;
   }

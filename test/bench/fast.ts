@@ -77,12 +77,12 @@ export interface FastResult {
 }
 
 export async function measureFast(
-  folder: string,
+  directory: string,
   options: BenchOptions,
   signal: AbortSignal,
   say: (line: string) => void,
 ): Promise<FastResult> {
-  const alone = await withCluster(folder, 'alone', { proposers: 2, settings: [] }, signal, (target) =>
+  const alone = await withCluster(directory, 'alone', { proposers: 2, settings: [] }, signal, (target) =>
     measureAlone(target, options, say),
   );
   const contention: Contention[] = [];
@@ -96,7 +96,7 @@ export async function measureFast(
     if (wanted.length === 0) continue;
     say(`Starting ${String(ACCEPTORS)} acceptors and ${String(PROPOSERS)} proposers (${modes.join(', ')}) …`);
     const shape = { proposers: PROPOSERS, settings: MODES[modes[0]].settings };
-    await withCluster(folder, modes[0], shape, signal, async (target) => {
+    await withCluster(directory, modes[0], shape, signal, async (target) => {
       for (const each of wanted) contention.push(await measureContention(target, each, options, say));
     });
   }
@@ -105,14 +105,14 @@ export async function measureFast(
 
 /** Starts a cluster with delayed messages, calls `run`, and stops the cluster. */
 async function withCluster<T>(
-  folder: string,
+  directory: string,
   name: string,
   { proposers, settings }: { readonly proposers: number; readonly settings: readonly string[] },
   signal: AbortSignal,
   run: (target: Target) => Promise<T>,
 ): Promise<T> {
   const cluster = await startCluster({
-    data: join(folder, name),
+    data: join(directory, name),
     portBase: 'free',
     signal,
     faults: true,
@@ -123,8 +123,8 @@ async function withCluster<T>(
   });
   const target = new Target(cluster);
   try {
-    const held = hold(target).then(() => run(target));
-    return await unlessAborted(signal, held);
+    const result = delayMessages(target).then(() => run(target));
+    return await unlessAborted(signal, result);
   } finally {
     target.close();
     await cluster.stop();
@@ -132,7 +132,7 @@ async function withCluster<T>(
 }
 
 /** Injects a delay into every message between roles, at its sender. */
-async function hold({ cluster }: Target): Promise<void> {
+async function delayMessages({ cluster }: Target): Promise<void> {
   const peers = (['acceptor', 'proposer', 'learner'] as const).map((role) => ({ role, id: undefined }));
   const action = { kind: 'delay', ms: DELAY_MS, jitterMs: 0 } as const;
   const adding = cluster.members.map(({ grpc }) => faults.add(grpc, { id: 'wide', action, peers, direction: 'out' }));

@@ -32,14 +32,14 @@ interface Member {
 
 /** Measures each side, and returns one line of results for each. */
 export async function measureKeys(
-  folder: string,
+  directory: string,
   options: BenchOptions,
   signal: AbortSignal,
   say: (line: string) => void,
 ): Promise<string[]> {
   const lines: string[] = [];
   for (const name of ['synod', 'etcd'].filter((each) => options.only?.test(each) ?? true)) {
-    const data = mkdtempSync(join(folder, `${name}-`));
+    const data = mkdtempSync(join(directory, `${name}-`));
     const side: Started<Cluster> = await (name === 'synod'
       ? startSynod(data, false, signal)
       : (startEtcd(etcdProgram(options.etcd, say).path, data, false) as Promise<Started<Cluster>>));

@@ -344,7 +344,7 @@ class RequestHeaders {
   #bytes = 0;
   #count = 0;
   /** The totals at the time when each field was last added. The key is the field's value, which is unique. */
-  readonly #keptAt = new Map<string, { readonly bytes: number; readonly count: number }>();
+  readonly #addedAt = new Map<string, { readonly bytes: number; readonly count: number }>();
 
   constructor(isTls: boolean) {
     // `:method: POST` and `:scheme` come from the static table.
@@ -361,21 +361,21 @@ class RequestHeaders {
     // Build the block as a latin1 string, to avoid allocating a buffer for each field.
     let block = this.#first + this.#field(':path', path);
     for (const [name, value] of this.#fields) block += this.#field(name, value);
-    block += this.#keep('grpc-timeout', `${29_000_000 + Math.floor(Math.random() * 999_999)}u`);
+    block += this.#addToTable('grpc-timeout', `${29_000_000 + Math.floor(Math.random() * 999_999)}u`);
     return Buffer.from(block, 'latin1');
   }
 
   #field(name: string, value: string): string {
-    const kept = this.#keptAt.get(value);
-    if (kept === undefined || this.#bytes - kept.bytes > TABLE_BYTES) {
-      this.#keptAt.set(value, { bytes: this.#bytes, count: this.#count });
-      return this.#keep(name, value);
+    const added = this.#addedAt.get(value);
+    if (added === undefined || this.#bytes - added.bytes > TABLE_BYTES) {
+      this.#addedAt.set(value, { bytes: this.#bytes, count: this.#count });
+      return this.#addToTable(name, value);
     }
-    const index = STATIC_COUNT + this.#count - kept.count;
+    const index = STATIC_COUNT + this.#count - added.count;
     return index < 0x7f ? String.fromCharCode(0x80 | index) : String.fromCharCode(0xff, index - 0x7f);
   }
 
-  #keep(name: string, value: string): string {
+  #addToTable(name: string, value: string): string {
     this.#bytes += name.length + value.length + 32;
     this.#count++;
     return `\x40${String.fromCharCode(name.length)}${name}${String.fromCharCode(value.length)}${value}`;

@@ -404,15 +404,15 @@ export async function watchersLoad(store: Store, meter: Meter, valueBytes = VALU
   let left = WATCHERS;
   let onAll = (): void => undefined;
   let onEnd = (_: Error): void => undefined;
-  const writer = { isOver: false, changes: 0, unheard: 0 };
+  const writer = { isOver: false, changes: 0, missed: 0 };
   let deadline: NodeJS.Timeout | undefined;
   /** Waits until every watcher has received one more message. On a timeout, it ends the load. */
-  const heard = (): Promise<void> =>
+  const nextMessages = (): Promise<void> =>
     new Promise<void>((resolve, reject) => {
       left = WATCHERS;
       [onAll, onEnd] = [resolve, reject];
       deadline = setTimeout(() => {
-        [writer.isOver, writer.unheard] = [true, left];
+        [writer.isOver, writer.missed] = [true, left];
         resolve();
       }, EVENT_MS_MAX);
     }).finally(() => clearTimeout(deadline));
@@ -420,7 +420,7 @@ export async function watchersLoad(store: Store, meter: Meter, valueBytes = VALU
     if (--left === 0) onAll();
   };
   try {
-    const created = heard();
+    const created = nextMessages();
     for (let i = 0; i < WATCHERS; i++) {
       const load = { ...reach(store, i), isStream: true, inFlight: 1, calls: 1, request: () => request, onAnswer };
       all.push(new LoadConnection(load, (error) => onEnd(error)));
@@ -429,7 +429,7 @@ export async function watchersLoad(store: Store, meter: Meter, valueBytes = VALU
     const written = at(store.addresses[0] ?? '', store.tls, async (member) => {
       for (; !writer.isOver; writer.changes++) {
         const began = performance.now();
-        await Promise.all([heard(), member.unary(KVService.put, put, CALL)]);
+        await Promise.all([nextMessages(), member.unary(KVService.put, put, CALL)]);
         meter.answered(performance.now() - began);
       }
     });
@@ -438,7 +438,7 @@ export async function watchersLoad(store: Store, meter: Meter, valueBytes = VALU
     clearTimeout(deadline);
     for (const connection of all) connection.close();
   }
-  if (writer.unheard > 0) return [`${writer.unheard} of ${WATCHERS} watchers heard nothing for ${EVENT_MS_MAX} ms`];
+  if (writer.missed > 0) return [`${writer.missed} of ${WATCHERS} watchers heard nothing for ${EVENT_MS_MAX} ms`];
   // Each watcher gets one extra message first, which confirms that its watch was created.
   const wrong = all.filter(({ answers }) => answers !== 1 + writer.changes).length;
   return wrong === 0 ? [] : [`${wrong} of ${WATCHERS} watchers did not hear of each change once`];

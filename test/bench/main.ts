@@ -45,50 +45,51 @@ async function main(): Promise<number> {
     return 0;
   }
   if (options.what === 'server') {
-    const folder = mkdtempSync(join(tmpdir(), 'synod-bench-'));
+    const directory = mkdtempSync(join(tmpdir(), 'synod-bench-'));
     try {
-      const costs = await measureServers(options, folder, say);
+      const costs = await measureServers(options, directory, say);
       if (costs.cases.length === 0 && costs.idleBytes === undefined) throw noCase(options.only);
       for (const line of serverTable(costs)) console.log(line);
       return 0;
     } finally {
-      rmSync(folder, { recursive: true });
+      rmSync(directory, { recursive: true });
     }
   }
   const hasFailover = options.what === 'all' && options.only?.test('failover') === true;
   if (['all', 'against', 'tls'].includes(options.what) && casesOf(options).length === 0 && !hasFailover)
     throw noCase(options.only);
   const when = new Date().toISOString().replaceAll(/[:.]/g, '-');
-  makeDirectory(options.folder, 0o777);
-  const folder = mkdtempSync(join(resolve(options.folder), 'bench-'));
+  makeDirectory(options.directory, 0o777);
+  const directory = mkdtempSync(join(resolve(options.directory), 'bench-'));
   const abort = new AbortController();
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.on(signal, () => abort.abort());
   let cluster: Cluster | undefined;
   try {
     if (options.what === 'scale' || options.what === 'backup' || options.what === 'keys') {
       const tables = { scale: measureScale, backup: measureBackup, keys: measureKeys }[options.what];
-      const lines = await tables(folder, options, abort.signal, say);
+      const lines = await tables(directory, options, abort.signal, say);
       if (lines.length === 0) throw noCase(options.only);
       for (const line of lines) console.log(line);
       return 0;
     }
     say('Measuring the disk …');
-    const disk = await syncTime(folder, SYNC_WRITES);
+    const disk = await syncTime(directory, SYNC_WRITES);
     const begun = { ...NOTHING, when, syncTime: disk, commit: commit() };
     let results: Results;
-    if (options.what === 'fast') results = { ...begun, fast: await measureFast(folder, options, abort.signal, say) };
-    else if (options.what === 'copy') results = { ...begun, copy: await measureCopy(folder, options.to, say) };
-    else if (options.what === 'tls') results = { ...begun, tls: await measureTls(folder, options, abort.signal, say) };
+    if (options.what === 'fast') results = { ...begun, fast: await measureFast(directory, options, abort.signal, say) };
+    else if (options.what === 'copy') results = { ...begun, copy: await measureCopy(directory, options.to, say) };
+    else if (options.what === 'tls')
+      results = { ...begun, tls: await measureTls(directory, options, abort.signal, say) };
     else if (options.what === 'compare')
-      results = { ...begun, compare: await measureCompare(folder, options, abort.signal, say) };
+      results = { ...begun, compare: await measureCompare(directory, options, abort.signal, say) };
     else if (options.what === 'memory')
-      results = { ...begun, memory: await measureMemory(folder, options, abort.signal, say) };
+      results = { ...begun, memory: await measureMemory(directory, options, abort.signal, say) };
     else if (options.other !== undefined)
-      results = { ...begun, against: await measureAgainst(options.other, folder, options, abort.signal, say) };
+      results = { ...begun, against: await measureAgainst(options.other, directory, options, abort.signal, say) };
     else {
       say('Starting a cluster …');
       cluster = await startCluster({
-        data: join(folder, 'data'),
+        data: join(directory, 'data'),
         portBase: 'free',
         signal: abort.signal,
         ...settingsFor(options),
@@ -101,7 +102,7 @@ async function main(): Promise<number> {
     return faultsOf(results).length === 0 ? 0 : 1;
   } finally {
     await cluster?.stop();
-    rmSync(folder, { recursive: true, force: true });
+    rmSync(directory, { recursive: true, force: true });
   }
 }
 
@@ -192,11 +193,11 @@ async function measure(
 }
 
 /** Returns a command that starts roles with `--cpu-prof`, so that each writes a CPU profile when it exits. */
-function profiled(folder: string): RoleCommand {
-  say(`Profiles go to ${folder}`);
+function profiled(directory: string): RoleCommand {
+  say(`Profiles go to ${directory}`);
   return (role) => ({
     command: process.execPath,
-    arguments: [...['--cpu-prof', '--cpu-prof-dir', join(folder, role)], programFile(role)],
+    arguments: [...['--cpu-prof', '--cpu-prof-dir', join(directory, role)], programFile(role)],
   });
 }
 

@@ -50,7 +50,7 @@ const COMPACTED = ['--store-keep-time', '1s'];
 
 /** Runs both loads. The first argument is an empty directory on the disk to measure. */
 export async function measureMemory(
-  folder: string,
+  directory: string,
   options: BenchOptions,
   signal: AbortSignal,
   say: (line: string) => void,
@@ -71,7 +71,7 @@ export async function measureMemory(
   for (const { name, writes, each, load } of kinds) {
     say(`Starting a cluster for ${name} …`);
     const roleArguments = { learner: COMPACTED };
-    const cluster = await startCluster({ data: join(folder, name), portBase: 'free', signal, roleArguments });
+    const cluster = await startCluster({ data: join(directory, name), portBase: 'free', signal, roleArguments });
     try {
       const sampler = new Sampler(cluster, to, each, say);
       const faults = await unlessAborted(signal, load(cluster, sampler, batch));
@@ -141,16 +141,16 @@ class Sampler implements Meter {
 
   async hold(): Promise<void> {
     const [began, before] = [performance.now(), this.#writes];
-    let told = 0;
+    let reported = 0;
     do {
       await wait(LOOK_MS);
       const memory = this.#cluster.members.map(
         ({ role, id }) => [`${role} ${id}`, usageOf(this.#cluster.pid(role, id)).anonymousBytes] as const,
       );
       this.#samples.push({ writes: this.#writes, memory: new Map(memory), disk: sizes(this.#cluster) });
-      if (this.#writes - told < this.#to / 10) continue;
-      told = this.#writes;
-      this.#say(`  ${told} of ${this.#to}`);
+      if (this.#writes - reported < this.#to / 10) continue;
+      reported = this.#writes;
+      this.#say(`  ${reported} of ${this.#to}`);
     } while (this.#writes < this.#to);
     this.perSecond = (1_000 * (this.#writes - before)) / (performance.now() - began);
   }

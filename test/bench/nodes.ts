@@ -74,11 +74,11 @@ export async function startNodes(data: string, hasTls: boolean, quota: string, s
 
 /** Creates the process of the node that contains this learner. The node counts as ready when its learner is. */
 function nodeOf(learner: Member, data: string, ca: string | undefined): RoleProcess {
-  const folders = ROLES.map((role) => folderOf({ role, id: learner.id }, data));
+  const directories = ROLES.map((role) => settingsDirectory({ role, id: learner.id }, data));
   return new RoleProcess({
     member: learner,
     command: () => ({ command: process.execPath, arguments: [MAIN] }),
-    arguments: ['--members', folders.join(), '--data', data],
+    arguments: ['--members', directories.join(), '--data', data],
     // Use the same thread pool size as deploy/systemd/synod-node@.service.
     env: { ...NO_TLS, UV_THREADPOOL_SIZE: '16' },
     ca,
@@ -107,11 +107,11 @@ function writeSettings(
     ...(member.etcd !== undefined && { SYNOD_ETCD_LISTEN: member.etcd, SYNOD_STORE_QUOTA: quota }),
     ...(secret === undefined ? tlsVariables(filesFor(data, member)) : { SYNOD_SECRET: secret }),
   });
-  const folder = folderOf(member, data);
-  mkdirSync(folder, { recursive: true });
-  writeFileSync(join(folder, 'member.env'), variables.map(([name, value]) => `${name}="${value}"\n`).join(''));
+  const directory = settingsDirectory(member, data);
+  mkdirSync(directory, { recursive: true });
+  writeFileSync(join(directory, 'member.env'), variables.map(([name, value]) => `${name}="${value}"\n`).join(''));
 }
 
-function folderOf({ role, id }: Pick<Member, 'role' | 'id'>, data: string): string {
+function settingsDirectory({ role, id }: Pick<Member, 'role' | 'id'>, data: string): string {
   return join(data, 'settings', `${role}-${id}`);
 }

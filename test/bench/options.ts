@@ -32,7 +32,7 @@ export interface BenchOptions {
   readonly out: string | undefined;
   readonly profile: boolean;
   /** Where the cluster's temporary data goes, which selects the disk that is measured. */
-  readonly folder: string;
+  readonly directory: string;
   readonly via: 'leader' | 'all';
   readonly processes: number;
   readonly failovers: number;
@@ -209,7 +209,7 @@ export function readOptions(argv: readonly string[]): BenchOptions | 'help' {
     goals: values.goals ?? false,
     out: values.out,
     profile: values.profile ?? false,
-    folder: values.data ?? 'results',
+    directory: values.data ?? 'results',
     processes: number('processes', values.processes, 2, 1),
     failovers: number('failovers', values.failovers, quick ? 1 : 5, 1),
     replacements: number('replacements', values.replacements, quick ? 1 : 5, 1),

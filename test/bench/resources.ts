@@ -13,13 +13,13 @@ export interface Usage {
 const NOTHING: Usage = { cpuSeconds: 0, rssBytes: 0, anonymousBytes: 0 };
 
 export function usageOf(pid: number | undefined): Usage {
-  const folder = `/proc/${String(pid)}`;
-  if (pid === undefined || !existsSync(`${folder}/stat`)) return NOTHING;
+  const directory = `/proc/${String(pid)}`;
+  if (pid === undefined || !existsSync(`${directory}/stat`)) return NOTHING;
   try {
-    const stat = readFileSync(`${folder}/stat`, 'utf8');
+    const stat = readFileSync(`${directory}/stat`, 'utf8');
     // Skip past the command name, which may contain spaces. The 12th and 13th fields after it are user and system time.
     const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
-    const status = readFileSync(`${folder}/status`, 'utf8');
+    const status = readFileSync(`${directory}/status`, 'utf8');
     const kilobytes = (name: string): number => Number(new RegExp(`^${name}:\\s+(\\d+)`, 'm').exec(status)?.[1] ?? 0);
     return {
       cpuSeconds: (Number(fields[11]) + Number(fields[12])) / TICKS,
@@ -37,9 +37,9 @@ export function usageOf(pid: number | undefined): Usage {
  * idle role.
  */
 export function cpuUsOf(pid: number | undefined): number {
-  const folder = `/proc/${String(pid)}/task`;
-  const threads = existsSync(folder) ? readdirSync(folder) : [];
-  return threads.reduce((sum, thread) => sum + numberIn(`${folder}/${thread}/schedstat`, /^(\d+)/), 0) / 1_000;
+  const directory = `/proc/${String(pid)}/task`;
+  const threads = existsSync(directory) ? readdirSync(directory) : [];
+  return threads.reduce((sum, thread) => sum + numberIn(`${directory}/${thread}/schedstat`, /^(\d+)/), 0) / 1_000;
 }
 
 /**

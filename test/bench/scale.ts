@@ -24,7 +24,7 @@ import { Target } from './target.ts';
 import { unlessAborted, wait } from './workers.ts';
 
 interface Run {
-  readonly folder: string;
+  readonly directory: string;
   readonly timing: Timing;
   readonly signal: AbortSignal;
   readonly say: (line: string) => void;
@@ -45,13 +45,13 @@ const PARTS = { learners: learnersTable, roles: rolesTable, stores: storesTable,
  * not take effect exactly once.
  */
 export async function measureScale(
-  folder: string,
+  directory: string,
   { seconds, only }: BenchOptions,
   signal: AbortSignal,
   say: (line: string) => void,
 ): Promise<string[]> {
   const lines = [`${availableParallelism()} cores, Node ${process.versions.node}, ${seconds} s for each figure.`];
-  const run = { folder, signal, say, timing: { warmUpSeconds: 0.5, seconds } };
+  const run = { directory, signal, say, timing: { warmUpSeconds: 0.5, seconds } };
   const parts = Object.entries(PARTS).filter(([name]) => only?.test(name) ?? true);
   if (parts.length === 0) throw noCase(only);
   for (const [, part] of parts) lines.push('', ...(await part(run)));
@@ -241,9 +241,9 @@ async function storesTable(run: Run): Promise<string[]> {
         return figure((await underCalls(cluster, callers, calls, timing)).perSecond);
       };
       for (const count of counts) {
-        const apart = await perSecond(stores.slice(0, count), clients);
-        const together = count === 1 ? apart : await perSecond(stores.slice(0, 1), count * clients);
-        rows.push([values, `${delayMs} ms`, String(count), String(count * clients), apart, together]);
+        const separate = await perSecond(stores.slice(0, count), clients);
+        const together = count === 1 ? separate : await perSecond(stores.slice(0, 1), count * clients);
+        rows.push([values, `${delayMs} ms`, String(count), String(count * clients), separate, together]);
       }
       const leaders = (await leadersOf(cluster, proposers)).join(', ');
       notes.push(`They were moved, and in the end led by ${leaders}.`);
@@ -294,11 +294,16 @@ async function leadersOf(cluster: Cluster, stores: number): Promise<(number | un
 }
 
 async function withCluster<T>(
-  { folder, signal }: Run,
+  { directory, signal }: Run,
   shape: Partial<ClusterOptions>,
   use: (cluster: Cluster) => Promise<T>,
 ): Promise<T> {
-  const cluster = await startCluster({ data: mkdtempSync(join(folder, 'data-')), portBase: 'free', signal, ...shape });
+  const cluster = await startCluster({
+    data: mkdtempSync(join(directory, 'data-')),
+    portBase: 'free',
+    signal,
+    ...shape,
+  });
   return unlessAborted(signal, use(cluster)).finally(() => cluster.stop());
 }
 

@@ -90,11 +90,11 @@ function http2(keys: Keys | undefined): Promise<number> {
   });
 }
 
-const [kind, folder] = process.argv.slice(2) as [ServerKind, string | undefined];
+const [kind, directory] = process.argv.slice(2) as [ServerKind, string | undefined];
 const keys =
-  folder === undefined
+  directory === undefined
     ? undefined
-    : { key: readFileSync(join(folder, 'key.pem')), cert: readFileSync(join(folder, 'cert.pem')) };
+    : { key: readFileSync(join(directory, 'key.pem')), cert: readFileSync(join(directory, 'cert.pem')) };
 const port = await { 'grpc-js': grpcJs, 'node:http2': http2, synod }[kind](keys);
 process.on('message', (asked) => {
   if (asked === 'memory') globalThis.gc?.();

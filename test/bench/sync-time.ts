@@ -14,8 +14,8 @@ export interface SyncTime {
 }
 
 /** Repeatedly writes 4 KiB and calls fdatasync. The file is filled beforehand, like a journal segment. */
-export async function syncTime(folder: string, writes: number): Promise<SyncTime> {
-  const path = join(folder, 'sync-time');
+export async function syncTime(directory: string, writes: number): Promise<SyncTime> {
+  const path = join(directory, 'sync-time');
   const fd = openSync(path, 'w+', 0o600);
   try {
     const block = Buffer.alloc(WRITE_BYTES, 1);

@@ -91,7 +91,7 @@ async function follow(target: Target): Promise<() => Promise<Followed>> {
   const { cluster } = target;
   const addresses = (['acceptor', 'proposer', 'learner'] as const).flatMap((role) => cluster.addresses(role));
   const child = fork(fileURLToPath(new URL('./follower.ts', import.meta.url)), addresses);
-  const said = (kind: Followed['kind']): Promise<Followed> =>
+  const nextMessage = (kind: Followed['kind']): Promise<Followed> =>
     new Promise((resolve, reject) => {
       child.on('message', (message: Followed) => {
         if (message.kind === kind) resolve(message);
@@ -100,9 +100,9 @@ async function follow(target: Target): Promise<() => Promise<Followed>> {
         reject(new Error(`the follower ended with code ${String(code)}`));
       });
     });
-  await said('ready');
+  await nextMessage('ready');
   return async () => {
-    const ended = said('ended');
+    const ended = nextMessage('ended');
     child.send('end');
     const seen = await ended;
     child.kill();

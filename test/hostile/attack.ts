@@ -115,8 +115,8 @@ function wrongMessages(prng: Prng, method: Method, builder: Pick<Builder, 'reque
 export async function perform(attack: Attack, caller: Caller, known: Known): Promise<Answer | undefined> {
   const { method, target, steps } = attack;
   const frames = framesOf(attack);
-  const said = frames.filter((frame) => !isLie(method.path, frame, known));
-  return caller.call(target.address, method, steps(said), attack);
+  const allowed = frames.filter((frame) => !isLie(method.path, frame, known));
+  return caller.call(target.address, method, steps(allowed), attack);
 }
 
 function framesOf({ number, method, messages }: Attack): Buffer[] {
@@ -145,9 +145,9 @@ export function faultIn({ method }: Attack, answer: Answer | undefined): string 
 export const nameOf = ({ path, json }: Method): string => json ?? path;
 
 export function describe({ number, method, target, me, messages }: Attack): string {
-  const said = messages
+  const shown = messages
     .slice(0, 5)
     .map((message) => show(Buffer.isBuffer(message) ? { kind: 'bytes', bytes: message } : message));
   const rest = messages.length > 5 ? [`and ${messages.length - 5} more`] : [];
-  return `call ${number}: ${nameOf(method)} of ${target.role} ${target.id} as ${me.role} ${me.id}: ${[...said, ...rest].join(' ')}`;
+  return `call ${number}: ${nameOf(method)} of ${target.role} ${target.id} as ${me.role} ${me.id}: ${[...shown, ...rest].join(' ')}`;
 }

@@ -210,9 +210,9 @@ export class Builder {
     if (type === 'synod.v1.BallotRequest')
       leaveOut(this.#prng.pick([/^members$/, /^successor$/, /^(successor|members)$/]));
     if (type === 'synod.v1.ExchangeRequest' && this.#prng.chance(0.7)) {
-      const told = parts.find(({ name }) => name === 'history')!;
+      const historyField = parts.find(({ name }) => name === 'history')!;
       leaveOut(/^(history|members)$/);
-      parts.push(...this.#known.history.map((each) => ({ ...told, value: configurationTree(each) })));
+      parts.push(...this.#known.history.map((each) => ({ ...historyField, value: configurationTree(each) })));
     }
     if (type === 'synod.v1.Proposals') {
       set('firstSequence', number(this.#sequence));

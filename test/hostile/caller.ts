@@ -44,12 +44,12 @@ async function take(
  * Extracts the gRPC status from a response of the JSON gateway. The body is empty if a stream ended without a message.
  */
 function statusIn(text: string): Omit<Answer, 'requests'> {
-  interface Said {
+  interface GatewayStatus {
     code?: number;
     message?: string;
   }
   try {
-    const answer = JSON.parse(text || '{}') as Said & { error?: Said | string };
+    const answer = JSON.parse(text || '{}') as GatewayStatus & { error?: GatewayStatus | string };
     const { code = STATUS.OK, message = '' } = typeof answer.error === 'object' ? answer.error : answer;
     return { code, details: message };
   } catch {
@@ -134,7 +134,7 @@ export class Caller {
     const call = client.makeBidiStreamRequest(method.path, same, same, metadata, options);
     return new Promise((resolve) => {
       const requests = steps.filter((step) => typeof step === 'object').length;
-      let [isHeard, isSent] = [false, false];
+      let [hasHeaders, isSent] = [false, false];
       let timer: NodeJS.Timeout | undefined;
       const silence = setTimeout(() => {
         end(undefined);
@@ -148,13 +148,13 @@ export class Caller {
       // Do not wait for a response stream to end. It may legitimately wait for new values, or for a log that other
       // calls have corrupted.
       const rest = (): void => {
-        if (!isHeard || !isSent || !method.responseStream) return;
+        if (!hasHeaders || !isSent || !method.responseStream) return;
         timer ??= setTimeout(() => {
           end({ code: STATUS.OK, details: 'the stream goes on', requests });
         }, STREAM_MS);
       };
       call.on('metadata', () => {
-        isHeard = true;
+        hasHeaders = true;
         rest();
       });
       call.resume();

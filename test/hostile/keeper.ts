@@ -12,7 +12,7 @@ import type { KnownStore } from './known.ts';
 import { NAMES, PASSWORD } from './store-builder.ts';
 
 /** The fields of responses that the keeper reads. `code` is set only for an error. */
-interface Said {
+interface ResponseFields {
   readonly code?: number;
   readonly header?: { readonly revision: string };
   readonly token?: string;
@@ -76,8 +76,8 @@ export class Keeper {
     return (await this.#call(auth.authenticate, { name, password: PASSWORD })).token ?? '';
   }
 
-  async #call(method: AnyMethod, request: object, peer = this.#peers[0]!): Promise<Said> {
+  async #call(method: AnyMethod, request: object, peer = this.#peers[0]!): Promise<ResponseFields> {
     peer.token = this.store.tokens.root || undefined;
-    return (await peer.call(method, request)) as Said;
+    return (await peer.call(method, request)) as ResponseFields;
   }
 }

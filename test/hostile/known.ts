@@ -52,8 +52,8 @@ export async function learn(harness: Harness): Promise<Known> {
   const request = { header: clientHeader() };
   const patience = { timeoutMs: 60_000 };
   const acceptor = harness.at(harness.member('acceptor', 1).grpc);
-  const told = await acceptor.unary(ConfigurationServiceService.get, request, patience);
-  const [history, memberList] = [readHistory(told.history), told.members?.number ?? 0];
+  const response = await acceptor.unary(ConfigurationServiceService.get, request, patience);
+  const [history, memberList] = [readHistory(response.history), response.members?.number ?? 0];
   const configuration = Buffer.from(history[0]!.id, 'hex');
   const members = await Promise.all(
     cluster.members.map(async ({ role, id, grpc: address }): Promise<KnownMember> => {

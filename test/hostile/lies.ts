@@ -42,8 +42,8 @@ const LIES: Readonly<Record<string, (frame: Buffer, known: Known) => boolean>> =
   [AcceptorServiceService.introduce.path]: (frame, { members }) => {
     const { introduction } = IntroduceRequest.decode(frame);
     if (introduction === undefined) return false;
-    const said = Buffer.from(Introduction.encode(introduction).finish());
-    return !members.some((member) => member.introduction?.equals(said));
+    const encoded = Buffer.from(Introduction.encode(introduction).finish());
+    return !members.some((member) => member.introduction?.equals(encoded));
   },
   // R5: an acceptor exits if a learner remembers more of its disk than the disk contains.
   [AcceptorServiceService.follow.path]: (frame) => {
@@ -80,9 +80,9 @@ const LIES: Readonly<Record<string, (frame: Buffer, known: Known) => boolean>> =
   // An acceptor believes a report that a later configuration is chosen, and closes its own. It adopts a later member
   // list in the same way.
   [ConfigurationServiceService.exchange.path]: (frame, { history }) => {
-    const { history: told, members } = ExchangeRequest.decode(frame);
+    const { history: claimed, members } = ExchangeRequest.decode(frame);
     const hasList = members !== undefined && readMembers(members).number > 0;
-    return hasList || readHistory(told).some(({ number }) => number > history.at(-1)!.number);
+    return hasList || readHistory(claimed).some(({ number }) => number > history.at(-1)!.number);
   },
   // Injected faults may only name members that do not exist (ids from 50 on).
   [FaultServiceService.add.path]: (frame) =>

@@ -52,7 +52,7 @@ export class Roles {
   readonly fatals: string[] = [];
   readonly #options: RolesOptions;
   readonly #claim: PortClaim;
-  readonly #folder: string;
+  readonly #directory: string;
   readonly #disks = new Map<string, MemoryDisk>();
   readonly #running = new Map<string, RunningRole>();
   readonly #pairs = new Map<string, Promise<Pair>>();
@@ -61,8 +61,8 @@ export class Roles {
     this.authority = authority;
     this.#claim = claim;
     this.#options = options;
-    this.#folder = mkdtempSync(join(tmpdir(), 'synod-hostile-'));
-    this.members = layout(SHAPE, claim.base, this.#folder);
+    this.#directory = mkdtempSync(join(tmpdir(), 'synod-hostile-'));
+    this.members = layout(SHAPE, claim.base, this.#directory);
   }
 
   /** Starts all roles, and waits until they are ready. */
@@ -103,7 +103,7 @@ export class Roles {
   async files(name: string): Promise<Readonly<Record<'tls.ca' | 'tls.cert' | 'tls.key', string>>> {
     const { certificate, key } = await this.pair(name);
     const write = (end: string, text: string): string => {
-      const path = join(this.#folder, `${name.replace('/', '-')}.${end}`);
+      const path = join(this.#directory, `${name.replace('/', '-')}.${end}`);
       writeFileSync(path, text);
       return path;
     };
@@ -159,14 +159,14 @@ export class Roles {
 
   /** Waits until a role is ready. */
   async ready(name: string): Promise<void> {
-    let said = '';
+    let lastResponse = '';
     const isReady = async (): Promise<boolean> => {
       const { code, text } = await this.page(name, '/readyz');
-      said = text;
+      lastResponse = text;
       return code === 200;
     };
     await eventually(`${name} is ready`, isReady).catch((error: unknown) => {
-      throw new Error(`${String(error)}; it says ${said}`);
+      throw new Error(`${String(error)}; it says ${lastResponse}`);
     });
   }
 
@@ -192,7 +192,7 @@ export class Roles {
   async stop(): Promise<void> {
     for (const name of [...this.#running.keys()].reverse()) await this.end(name);
     await this.#claim.release();
-    rmSync(this.#folder, { recursive: true, force: true });
+    rmSync(this.#directory, { recursive: true, force: true });
   }
 }
 

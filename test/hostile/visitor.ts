@@ -47,9 +47,9 @@ export async function isHeard(client: RawClient): Promise<boolean> {
 /** Opens a connection, checks whether the server sends a frame, and closes it again. */
 export async function getsConnection(address: string, shown: Shown, options?: ConnectionOptions): Promise<boolean> {
   const client = open(address, shown, options);
-  const heard = await isHeard(client);
+  const isAccepted = await isHeard(client);
   client.socket.destroy();
-  return heard;
+  return isAccepted;
 }
 
 /** Makes calls over one connection. */

@@ -46,8 +46,8 @@ export function helm({ platform }: Kube): Installer {
 }
 
 /** Returns the kustomize installer, which writes its overlay to the given directory. */
-export function kustomize(kube: Kube, folder: string): Installer {
-  const manifests = relative(folder, join(ROOT, 'deploy/kubernetes'));
+export function kustomize(kube: Kube, directory: string): Installer {
+  const manifests = relative(directory, join(ROOT, 'deploy/kubernetes'));
   const small = [{ op: 'replace', path: '/spec/template/spec/containers/0/resources/requests', value: REQUESTS }];
   const overlay = ({ settings = {}, acceptors = 3 }: Changes = {}): string => {
     const literals = Object.entries(settings).map((pair) => pair.join('='));
@@ -62,8 +62,8 @@ export function kustomize(kube: Kube, folder: string): Installer {
       configMapGenerator: [{ name: 'synod', behavior: 'merge', literals }],
       patches: [{ target: { kind: 'StatefulSet' }, patch: JSON.stringify(small) }],
     };
-    writeFileSync(join(folder, 'kustomization.yaml'), JSON.stringify(kustomization));
-    return folder;
+    writeFileSync(join(directory, 'kustomization.yaml'), JSON.stringify(kustomization));
+    return directory;
   };
   return {
     async apply(changes) {

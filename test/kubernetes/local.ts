@@ -28,8 +28,8 @@ export class Local implements Platform {
 
   async start(): Promise<void> {
     if (this.#pid() !== undefined) return;
-    const { folder, state, build, keep } = this.#options;
-    const images = join(folder, 'images');
+    const { directory, state, build, keep } = this.#options;
+    const images = join(directory, 'images');
     const names = ['pause', 'prometheus', 's3', ...(build ? ['synod'] : [])];
     await run(['unshare', '--mount', join(SCRIPTS, 'images.sh'), images, ...names]);
     rmSync(state, { recursive: true, force: true });

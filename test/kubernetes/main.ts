@@ -93,7 +93,7 @@ async function play(scenario: Scenario, world: World): Promise<string[]> {
 }
 
 /** Prints logs, warnings and pods after a failure, because the cluster is about to be deleted. */
-async function tellState({ kube, load }: World): Promise<void> {
+async function printState({ kube, load }: World): Promise<void> {
   const logs = 'logs --selector=app.kubernetes.io/part-of=synod --prefix --tail=3 --ignore-errors';
   for (const line of [logs, 'get events --field-selector=type=Warning', 'get pods --output=wide'])
     process.stderr.write(await kube.kubectl(line).catch((error: unknown) => `${messageOf(error)}\n`));
@@ -101,13 +101,13 @@ async function tellState({ kube, load }: World): Promise<void> {
 }
 
 async function main(options: ReturnType<typeof readOptions>): Promise<number> {
-  const { folder, keep } = options;
-  const state = join(folder, 'state');
+  const { folder: directory, keep } = options;
+  const state = join(directory, 'state');
   // Use a private kubeconfig and drop Helm's variables, so that no child process can reach one of the user's clusters.
   process.env['KUBECONFIG'] = join(state, 'kubeconfig');
   process.env['KUBECACHEDIR'] = join(state, 'cache');
   for (const name of Object.keys(process.env)) if (name.startsWith('HELM_')) Reflect.deleteProperty(process.env, name);
-  const where = { folder, state, keep, build: !options['no-build'] };
+  const where = { directory, state, keep, build: !options['no-build'] };
   const platform = (await findKind(where)) ?? new Local(where);
   if (options.down) return platform.stop().then(() => EXIT.ok);
   const isHelm = options.install === 'helm';
@@ -127,7 +127,7 @@ async function main(options: ReturnType<typeof readOptions>): Promise<number> {
     for (const scenario of options.scenarios) rows.push(await play(scenario, world));
     return EXIT.ok;
   } catch (error) {
-    await tellState(world);
+    await printState(world);
     note(`FAILED: ${messageOf(error)}`);
     return EXIT.failed;
   } finally {

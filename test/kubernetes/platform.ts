@@ -17,7 +17,7 @@ export interface Platform {
 
 export interface PlatformOptions {
   /** The directory for `state`, and for images that are cached between runs. */
-  readonly folder: string;
+  readonly directory: string;
   /** The directory for this cluster's own files, including `kubeconfig`. */
   readonly state: string;
   readonly build: boolean;

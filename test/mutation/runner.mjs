@@ -122,9 +122,9 @@ export class UnitRunner {
 
   async #load() {
     if (this.#suites !== undefined) return;
-    const { folders, last, without } = this.#options;
-    const files = folders
-      .flatMap((folder) => readdirSync(folder).map((name) => join(folder, name)))
+    const { folders: directories, last, without } = this.#options;
+    const files = directories
+      .flatMap((directory) => readdirSync(directory).map((name) => join(directory, name)))
       .filter((file) => file.endsWith('.test.ts') && !without.includes(file))
       .sort((a, b) => last.indexOf(a) - last.indexOf(b) || (a < b ? -1 : 1));
     const suites = [];

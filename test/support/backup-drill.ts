@@ -68,8 +68,8 @@ interface State {
  * checked only by replaying the backup.
  */
 export function drill(started: readonly number[]): void {
-  const folder = scratch();
-  const backup = join(folder.path, 'backup');
+  const directory = scratch();
+  const backup = join(directory.path, 'backup');
   const noted: (State & { readonly revision: number })[] = [];
   let busy: string[] = [];
   let running: Harness | undefined;
@@ -127,7 +127,7 @@ export function drill(started: readonly number[]): void {
     }
     busy = await valuesAt(client, 'busy');
     // Restoring into another store must leave the default store unchanged.
-    const said = await ctl(
+    const output = await ctl(
       old,
       'restore',
       backup,
@@ -137,7 +137,7 @@ export function drill(started: readonly number[]): void {
       'beside',
       '--json',
     );
-    const { endpoint } = JSON.parse(said.split('\n')[0] ?? '') as { endpoint: string };
+    const { endpoint } = JSON.parse(output.split('\n')[0] ?? '') as { endpoint: string };
     const beside = textsOf(await recordsAt(old, endpoint.replace(/^http:..|,.*/g, '')));
     expect([beside, (await client.store.get(`leased/${POINTS - 1}`))?.text]).toEqual([noted[7]?.store, 'held']);
     await endFollower();
@@ -148,7 +148,7 @@ export function drill(started: readonly number[]): void {
   afterAll(async () => {
     await endFollower();
     await running?.stop();
-    folder.remove();
+    directory.remove();
   });
 
   test('the backup is sound, and has several snapshots', async () => {
@@ -172,7 +172,7 @@ export function drill(started: readonly number[]): void {
 
   test.each(started)('a new cluster goes on from point %i', async (point) => {
     const { revision, ...state } = noted[point]!;
-    const data = join(folder.path, `restored-${point}`);
+    const data = join(directory.path, `restored-${point}`);
     await ctl(undefined, 'restore', backup, '--revision', String(revision), '--into', data);
     const restored = (running = await Harness.start({ data, proposers: 1 }));
     const client = clientOf(restored);

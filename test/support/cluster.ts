@@ -42,26 +42,26 @@ export class Harness {
   readonly #connections = new Map<string, Connection>();
   readonly #onStop: (() => void)[] = [];
 
-  private constructor(cluster: Cluster, folder: string, remove: () => void) {
+  private constructor(cluster: Cluster, directory: string, remove: () => void) {
     this.cluster = cluster;
-    this.folder = folder;
+    this.folder = directory;
     this.#remove = remove;
   }
 
   /** Starts a cluster. Members that exit are not restarted unless the `restart` option is set. */
   static async start(options: Partial<ClusterOptions> = {}): Promise<Harness> {
     const { path, remove } = scratch();
-    const folder = join(path, 'data');
+    const directory = join(path, 'data');
     try {
       const cluster = await startCluster({
-        data: folder,
+        data: directory,
         portBase: 'free',
         restart: false,
         readyMsMax: HANGS_MS,
         roleCommand: (role) => ({ command: process.execPath, arguments: [main(role)] }),
         ...options,
       });
-      return new Harness(cluster, folder, remove);
+      return new Harness(cluster, directory, remove);
     } catch (error) {
       remove();
       throw error;
@@ -134,20 +134,20 @@ export class Harness {
 
   /** Returns the id of a proposer that reports leading the log, or undefined if none does. */
   async leader(log: string): Promise<number | undefined> {
-    const said = await this.#leading(log);
-    return said.find(({ leads }) => leads === true)?.id;
+    const reports = await this.#leading(log);
+    return reports.find(({ leads }) => leads === true)?.id;
   }
 
   /** Waits until a proposer leads a log. */
   async leads(log: string): Promise<number> {
-    let said: unknown;
+    let reports: unknown;
     const leader = eventually(`a proposer leads ${log}`, async () => {
       const all = await this.#leading(log);
-      said = all;
+      reports = all;
       return all.find(({ leads }) => leads === true)?.id;
     });
     return leader.catch((error: unknown) => {
-      throw new Error(`${messageOf(error)}; they say ${JSON.stringify(said)}`);
+      throw new Error(`${messageOf(error)}; they say ${JSON.stringify(reports)}`);
     });
   }
 

@@ -38,14 +38,14 @@ export class Peer {
   readonly #watch: ClientDuplexStream<WatchRequest, WatchResponse>;
   readonly #renewals: ClientDuplexStream<LeaseKeepAliveRequest, LeaseKeepAliveResponse>;
   readonly #renewed: LeaseKeepAliveResponse[] = [];
-  readonly #heard: WatchResponse[] = [];
+  readonly #watchResponses: WatchResponse[] = [];
   /** The ids of watches that were created and that this client has not cancelled. */
   readonly #open = new Set<bigint>();
 
   constructor(address: string) {
     this.#client = grpcClient(address);
     this.#watch = this.#stream(WatchService.watch);
-    this.#watch.on('data', (response: WatchResponse) => this.#heard.push(response));
+    this.#watch.on('data', (response: WatchResponse) => this.#watchResponses.push(response));
     this.#renewals = this.#stream(LeaseService.leaseKeepAlive);
     this.#renewals.on('data', (response: LeaseKeepAliveResponse) => this.#renewed.push(response));
   }
@@ -75,7 +75,7 @@ export class Peer {
       }
       case 'watch': {
         // Wait for the watch to be created, because the server assigns ids in order of creation.
-        const created = (): WatchResponse[] => this.#heard.filter((response) => response.created);
+        const created = (): WatchResponse[] => this.#watchResponses.filter((response) => response.created);
         const before = created().length;
         this.#watch.write({ requestUnion: { $case: 'createRequest', value: step.request } });
         await until(() => created().length > before);
@@ -88,7 +88,8 @@ export class Peer {
         this.#watch.write({ requestUnion: { $case: 'cancelRequest', value: { watchId } } });
         // The server does not respond to cancelling an unknown watch, so do not wait for it.
         if (!this.#open.delete(watchId)) return undefined;
-        const ends = (): number => this.#heard.filter((each) => each.watchId === watchId && each.canceled).length;
+        const ends = (): number =>
+          this.#watchResponses.filter((each) => each.watchId === watchId && each.canceled).length;
         const before = ends();
         await until(() => ends() > before);
         return undefined;
@@ -126,7 +127,7 @@ export class Peer {
   /** The history of each watch, by id: its creation, its events in order, and its cancellation. */
   get watched(): Map<string, unknown[]> {
     const all = new Map<string, unknown[]>();
-    for (const { watchId, events, canceled, created, compactRevision, cancelReason } of this.#heard) {
+    for (const { watchId, events, canceled, created, compactRevision, cancelReason } of this.#watchResponses) {
       const watch = all.get(String(watchId)) ?? [];
       all.set(String(watchId), watch);
       if (created) watch.push('created');
@@ -139,7 +140,7 @@ export class Peer {
   /** Whether the events of one revision were ever split across two watch responses. */
   get hasSplit(): boolean {
     const last = new Map<bigint, bigint | undefined>();
-    return this.#heard.some(({ watchId, events }) => {
+    return this.#watchResponses.some(({ watchId, events }) => {
       const isSplit = events.length > 0 && events[0]?.kv?.modRevision === last.get(watchId);
       if (events.length > 0) last.set(watchId, events.at(-1)?.kv?.modRevision);
       return isSplit;

@@ -26,26 +26,26 @@ export interface Programs {
 }
 
 /** Builds etcd and etcdctl into a directory. `source` is the directory with the go.mod. */
-export function buildEtcd(folder: string, source = SOURCE): Programs {
+export function buildEtcd(directory: string, source = SOURCE): Programs {
   return {
-    etcd: buildServer(folder, source),
-    etcdctl: build('go.etcd.io/etcd/etcdctl/v3', join(folder, 'etcdctl'), source),
+    etcd: buildServer(directory, source),
+    etcdctl: build('go.etcd.io/etcd/etcdctl/v3', join(directory, 'etcdctl'), source),
   };
 }
 
 /** Builds the server alone, and returns its path. */
-export function buildServer(folder: string, source: string): string {
-  return build('go.etcd.io/etcd/server/v3', join(folder, 'etcd'), source);
+export function buildServer(directory: string, source: string): string {
+  return build('go.etcd.io/etcd/server/v3', join(directory, 'etcd'), source);
 }
 
 /** Builds etcdutl, which restores snapshots, and returns its path. */
-export function buildEtcdutl(folder: string, source = SOURCE): string {
-  return build('go.etcd.io/etcd/etcdutl/v3', join(folder, 'etcdutl'), source);
+export function buildEtcdutl(directory: string, source = SOURCE): string {
+  return build('go.etcd.io/etcd/etcdutl/v3', join(directory, 'etcdutl'), source);
 }
 
 /** Builds etcd's load generator, and returns its path. */
-export function buildBenchmark(folder: string, source: string): string {
-  return build('go.etcd.io/etcd/v3/tools/benchmark', join(folder, 'benchmark'), source);
+export function buildBenchmark(directory: string, source: string): string {
+  return build('go.etcd.io/etcd/v3/tools/benchmark', join(directory, 'benchmark'), source);
 }
 
 function build(name: string, path: string, source: string): string {
@@ -73,7 +73,7 @@ export class Etcd {
    */
   static async start(
     program: string,
-    folder: string,
+    directory: string,
     ports: readonly number[],
     syncs = false,
     tls?: Required<TlsFiles>,
@@ -83,7 +83,7 @@ export class Etcd {
     const pages = [0, 1, 2].map((id) => `http://127.0.0.1:${ports[tls === undefined ? id : 6 + id]}`);
     const all = [0, 1, 2].map((id) => `m${id}=${url(3 + id)}`).join();
     const members = [0, 1, 2].map((id) => {
-      const own = ['--name', `m${id}`, '--data-dir', join(folder, `m${id}`)];
+      const own = ['--name', `m${id}`, '--data-dir', join(directory, `m${id}`)];
       const clients = ['--listen-client-urls', url(id), '--advertise-client-urls', url(id)];
       const peers = ['--listen-peer-urls', url(3 + id), '--initial-advertise-peer-urls', url(3 + id)];
       const rest = ['--initial-cluster', all, '--log-level', 'fatal', ...(syncs ? [] : ['--unsafe-no-fsync'])];

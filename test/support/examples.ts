@@ -22,20 +22,20 @@ export function describeWith({ missing }: Tools, name: string, body: () => void)
 }
 
 /** Copies the Go example into a directory, compiles it, and returns the executable's path. */
-export function compileGo(folder: string): string {
+export function compileGo(directory: string): string {
   const source = join(EXAMPLES, 'go');
-  for (const file of ['client.go', 'main.go', 'go.mod', 'go.sum']) cpSync(join(source, file), join(folder, file));
-  const options = { cwd: folder, env: { ...process.env, CGO_ENABLED: '0' } };
-  runOrThrow(join(source, 'generate.sh'), [folder], options);
+  for (const file of ['client.go', 'main.go', 'go.mod', 'go.sum']) cpSync(join(source, file), join(directory, file));
+  const options = { cwd: directory, env: { ...process.env, CGO_ENABLED: '0' } };
+  runOrThrow(join(source, 'generate.sh'), [directory], options);
   runOrThrow('go', ['vet', '.'], options);
   runOrThrow('go', ['build'], options);
-  return join(folder, 'synod-go-client');
+  return join(directory, 'synod-go-client');
 }
 
 /** Creates a virtual environment and installs the requirements.txt in `source`. Returns the interpreter's path. */
-export function installPython(folder: string, source = join(EXAMPLES, 'python')): string {
-  const python = join(folder, 'bin', 'python3');
-  runOrThrow('python3', ['-m', 'venv', folder], { cwd: ROOT });
+export function installPython(directory: string, source = join(EXAMPLES, 'python')): string {
+  const python = join(directory, 'bin', 'python3');
+  runOrThrow('python3', ['-m', 'venv', directory], { cwd: ROOT });
   runOrThrow(python, ['-m', 'pip', 'install', '-r', join(source, 'requirements.txt')]);
   return python;
 }
@@ -44,14 +44,14 @@ export function installPython(folder: string, source = join(EXAMPLES, 'python'))
 export class Python {
   readonly command: string;
   readonly env: NodeJS.ProcessEnv;
-  readonly #folder = mkdtempSync(join(tmpdir(), 'synod-examples-'));
+  readonly #directory = mkdtempSync(join(tmpdir(), 'synod-examples-'));
   readonly #running = new Set<ChildProcess>();
 
   constructor() {
-    this.command = installPython(join(this.#folder, 'venv'));
+    this.command = installPython(join(this.#directory, 'venv'));
     const PATH = [dirname(this.command), process.env['PATH']].join(delimiter);
-    this.env = { ...process.env, PATH, PYTHONPATH: this.#folder, PYTHONDONTWRITEBYTECODE: '1' };
-    runOrThrow(this.script('generate.sh'), [this.#folder], { env: this.env });
+    this.env = { ...process.env, PATH, PYTHONPATH: this.#directory, PYTHONDONTWRITEBYTECODE: '1' };
+    runOrThrow(this.script('generate.sh'), [this.#directory], { env: this.env });
   }
 
   script(name: string): string {
@@ -68,7 +68,7 @@ export class Python {
   /** Kills any scripts that still run, and removes the temporary directory. */
   remove(): void {
     for (const child of this.#running) child.kill('SIGKILL');
-    rmSync(this.#folder, { recursive: true, force: true });
+    rmSync(this.#directory, { recursive: true, force: true });
   }
 }
 

@@ -202,7 +202,7 @@ export async function fakeProposer(log: FakeLog, leader = 1): Promise<FakePropos
         if (request === undefined) throw new Error('nothing is proposed');
         if (fake.silent) {
           fake.heldProgress.push(() => {
-            stream.write({ progress: told(0), answer: undefined });
+            stream.write({ progress: progressEvents(0), answer: undefined });
             stream.end();
           });
           return;
@@ -211,7 +211,7 @@ export async function fakeProposer(log: FakeLog, leader = 1): Promise<FakePropos
         const slot = log.apply(client, session, sequence, payload);
         // Include a kind of progress that only a future version would know.
         const later = { sequence: 0, kind: 9 as never, member: 0, ballot: undefined, slot: undefined };
-        stream.write({ progress: [...told(0), later], answer: undefined });
+        stream.write({ progress: [...progressEvents(0), later], answer: undefined });
         const answer = { log: name, slot, ballot: BALLOT, leader, payload: Buffer.alloc(0), own: true };
         stream.write({
           progress: [],
@@ -417,11 +417,11 @@ export async function fakeLearner(log: FakeLog): Promise<FakeLearner> {
 /** For each proposal that asks for progress, reports that acceptor 1 has promised and accepted it. */
 function progressOf({ proposals }: ProposeStreamRequest): Progress[] {
   return proposals.flatMap(({ firstSequence, payloads, progress }) =>
-    progress ? payloads.flatMap((_, at) => told(firstSequence + at)) : [],
+    progress ? payloads.flatMap((_, at) => progressEvents(firstSequence + at)) : [],
   );
 }
 
-function told(sequence: number): Progress[] {
+function progressEvents(sequence: number): Progress[] {
   return ([2, 3] as const).map((kind) => ({
     sequence,
     kind,

@@ -46,9 +46,9 @@ export class Servers {
 }
 
 /** Creates a certificate authority in a directory, and issues a certificate for localhost. */
-function makeCertificates(folder: string): { readonly authority: string; readonly tls: TlsOptions } {
+function makeCertificates(directory: string): { readonly authority: string; readonly tls: TlsOptions } {
   const make = (name: string, args: readonly string[]) => {
-    const [cert, key] = [join(folder, `${name}.pem`), join(folder, `${name}.key`)] as const;
+    const [cert, key] = [join(directory, `${name}.pem`), join(directory, `${name}.key`)] as const;
     const kind = ['-newkey', 'ec', '-pkeyopt', 'ec_paramgen_curve:prime256v1', '-noenc', '-days', '2'];
     runOrThrow('openssl', ['req', '-x509', ...kind, '-subj', `/CN=${name}`, '-out', cert, '-keyout', key, ...args]);
     return { cert, key };
@@ -62,13 +62,13 @@ function makeCertificates(folder: string): { readonly authority: string; readonl
   return { authority: authority.cert, tls: { cert: readFileSync(server.cert), key: readFileSync(server.key) } };
 }
 
-/** Builds a Maven project in a folder. Returns the command that runs its class `main`. */
-export function buildJava(source: string, folder: string, main: string): readonly [string, ...string[]] {
-  runOrThrow('mvn', ['-B', '-q', '-f', source, `-Dout=${folder}`, 'process-classes']);
+/** Builds a Maven project in a directory. Returns the command that runs its class `main`. */
+export function buildJava(source: string, directory: string, main: string): readonly [string, ...string[]] {
+  runOrThrow('mvn', ['-B', '-q', '-f', source, `-Dout=${directory}`, 'process-classes']);
   // Netty and Protocol Buffers use native access and sun.misc.Unsafe. Without these flags, Java prints warnings to
   // stderr.
   const allowed = ['--enable-native-access=ALL-UNNAMED', '--sun-misc-unsafe-memory-access=allow'];
-  return ['java', ...allowed, '-cp', `${join(folder, 'classes')}:${join(folder, 'dependency', '*')}`, main];
+  return ['java', ...allowed, '-cp', `${join(directory, 'classes')}:${join(directory, 'dependency', '*')}`, main];
 }
 
 export const GO = tools('go', 'openssl');

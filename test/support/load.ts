@@ -176,21 +176,21 @@ export async function readAll(cluster: Cluster, log: string): Promise<LearnedLog
 export async function audit(harness: Harness, load: Load, acknowledgedMin: number): Promise<string[]> {
   await load.stop();
   const history: History = { operations: load.operations, logs: await readAll(harness.cluster, load.log) };
-  const faults = [...faultsOf(history), ...load.staleReads, ...(await distrust(harness))];
+  const faults = [...faultsOf(history), ...load.staleReads, ...(await findStoppedLogs(harness))];
   if (load.acknowledged < acknowledgedMin)
     faults.push(`only ${load.acknowledged} proposals were acknowledged, and ${acknowledgedMin} make a test`);
   return faults.slice(0, 20);
 }
 
 /** R11: lists the logs that a learner has stopped, as it does when its digest differs from the other learners'. */
-async function distrust(harness: Harness): Promise<string[]> {
+async function findStoppedLogs(harness: Harness): Promise<string[]> {
   const learners = harness.cluster.members.filter(({ role }) => role === 'learner');
-  const said = await Promise.all(
+  const stoppedLogs = await Promise.all(
     learners.map(async ({ id, grpc }) => {
       const request = { header: clientHeader() };
       const { stopped } = await harness.at(grpc).unary(LearnerServiceService.status, request, { timeoutMs: 60_000 });
       return stopped.map(({ reason }) => `learner ${id} stopped a log: ${reason}`);
     }),
   );
-  return said.flat();
+  return stoppedLogs.flat();
 }

@@ -39,7 +39,7 @@ export class LocalStore {
     settings: Partial<StoreSettings> = {},
     log = new StoreLog(realClock),
     whyNoQuorum: () => string | undefined = () => undefined,
-    door: Pick<ServeOptions, 'admit' | 'connectionAgeMsMax'> = {},
+    access: Pick<ServeOptions, 'admit' | 'connectionAgeMsMax'> = {},
   ): Promise<LocalStore> {
     const learner = await log.join(log.learners.length + 1);
     const { node } = learner;
@@ -57,7 +57,7 @@ export class LocalStore {
       http: (routes) => gateway(routes, monitoringPages(served, noMetrics), () => undefined, scheduler),
       address: '127.0.0.1:0',
       facing: 'clients',
-      ...door,
+      ...access,
       log: silentLog,
     });
     return new LocalStore(server, served, log);
@@ -65,8 +65,8 @@ export class LocalStore {
 
   /** Starts a store that treats callers with this secret as operators. */
   static withSecret(secret: string): Promise<LocalStore> {
-    const door = new MembershipSecret(secret);
-    return LocalStore.start({}, undefined, undefined, { admit: (call) => door.admit(call, STORE_RIGHTS) });
+    const access = new MembershipSecret(secret);
+    return LocalStore.start({}, undefined, undefined, { admit: (call) => access.admit(call, STORE_RIGHTS) });
   }
 
   /** The number of open streams. */

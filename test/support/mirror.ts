@@ -15,8 +15,8 @@ export class RunningMirror {
   #read = 0;
 
   /** Starts the command. The file that requests the switch-over will be created in the given directory. */
-  constructor(from: string, to: string, folder: string, ...more: string[]) {
-    this.#file = join(folder, 'switch');
+  constructor(from: string, to: string, directory: string, ...more: string[]) {
+    this.#file = join(directory, 'switch');
     const say = (line: string): void => void this.said.push(line);
     const args = ['import', '--from', from, '--follow', '--switch-file', this.#file, '--quiet-time', '1ms', ...more];
     const io = { out: say, err: say, signal: this.#abort.signal };

@@ -262,9 +262,9 @@ export class InProcessCluster {
 
   /** Waits until all running proposers agree on a log's leader, and returns its id. */
   async leaderOf(log: string): Promise<number> {
-    const said = (): (number | undefined)[] => [...this.proposers.values()].map((p) => p.node.machine.leaderOf(log));
-    await until(() => said()[0] !== undefined && said().every((each) => each === said()[0]));
-    return said()[0] ?? 0;
+    const leaders = (): (number | undefined)[] => [...this.proposers.values()].map((p) => p.node.machine.leaderOf(log));
+    await until(() => leaders()[0] !== undefined && leaders().every((each) => each === leaders()[0]));
+    return leaders()[0] ?? 0;
   }
 
   async end(): Promise<void> {

@@ -137,7 +137,7 @@ export class Cluster {
     const { machine, bytesMax = 32 * SEGMENT_BYTES, replaceAfterMs } = this.#settings;
     const configuration = listed.join('').padStart(16, '0');
     const journal = { segmentBytes: SEGMENT_BYTES, bytesMax, reserveBytes: SEGMENT_BYTES };
-    const folder = await openDataDirectory(
+    const directory = await openDataDirectory(
       disk,
       {
         cluster: 'c'.repeat(32),
@@ -166,7 +166,7 @@ export class Cluster {
       if (process.held === undefined) queueMicrotask(turn);
       else process.held.push(turn);
     };
-    const own = new Configurations(folder, options, this.#ports(id, disk, soon));
+    const own = new Configurations(directory, options, this.#ports(id, disk, soon));
     const process: Process = { own, disk, held: undefined };
     await own.open();
     this.running.set(id, process);
@@ -221,13 +221,13 @@ export class Cluster {
 
   // ── changes ──────────────────────────────────────────────────────────────────────────────────────────────────────────
 
-  async plan(wish: RequestedChange, by = 1): Promise<Configuration> {
-    return (await this.wait(this.own(by).changes.plan(wish))).successor;
+  async plan(request: RequestedChange, by = 1): Promise<Configuration> {
+    return (await this.wait(this.own(by).changes.plan(request))).successor;
   }
 
   /** Plans and performs a change. Resolves when every running member of the new configuration can vote in it. */
-  async change(wish: RequestedChange, by = 1): Promise<Configuration> {
-    const chosen = await this.wait(this.own(by).changes.change(await this.plan(wish, by), 'a test'));
+  async change(request: RequestedChange, by = 1): Promise<Configuration> {
+    const chosen = await this.wait(this.own(by).changes.change(await this.plan(request, by), 'a test'));
     await this.#untilMembers(chosen, ({ speaks }) => speaks);
     return chosen;
   }

@@ -12,11 +12,11 @@ const SKIPPED = new Set(['node_modules', 'dist', 'data', 'coverage', 'results', 
  * Lists the wanted files in the given directories, as sorted paths relative to `root`. Generated and installed files
  * are skipped.
  */
-export function filesOf(root: string, folders: readonly string[], wanted: (path: string) => boolean): string[] {
+export function filesOf(root: string, directories: readonly string[], wanted: (path: string) => boolean): string[] {
   const found: string[] = [];
-  const walk = (folder: string): void => {
-    for (const entry of readdirSync(folder, { withFileTypes: true })) {
-      const path = join(folder, entry.name);
+  const walk = (directory: string): void => {
+    for (const entry of readdirSync(directory, { withFileTypes: true })) {
+      const path = join(directory, entry.name);
       if (entry.isDirectory()) {
         if (!SKIPPED.has(entry.name)) walk(path);
       } else if (entry.isFile()) {
@@ -26,7 +26,7 @@ export function filesOf(root: string, folders: readonly string[], wanted: (path:
     }
   };
   const there = new Set(readdirSync(root));
-  for (const folder of folders) if (folder === '.' || there.has(folder)) walk(join(root, folder));
+  for (const directory of directories) if (directory === '.' || there.has(directory)) walk(join(root, directory));
   return found.sort();
 }
 

@@ -22,11 +22,11 @@ export function connectToStore(address: string, tls?: TlsFiles): StoreLink {
   const connection = connect(address, { fromStatus: errorReader(address), secured: securedBy(tls) });
   return {
     async call(request, timeoutMs) {
-      const told = await ask(connection, request, { timeoutMs }, (text) =>
+      const result = await ask(connection, request, { timeoutMs }, (text) =>
         process.stderr.write(`${address}: ${text}\n`),
       );
-      if (told.kind === 'failure') connection.renewIfStuck();
-      return told;
+      if (result.kind === 'failure') connection.renewIfStuck();
+      return result;
     },
     close: () => connection.close(),
   };
@@ -144,13 +144,13 @@ export class StoreClients {
     for (const key of [`once/${value}`, register]) {
       const request = PutRequest.fromPartial({ key: Buffer.from(key), value: Buffer.from(value) });
       const calledMs = performance.now();
-      const told = await link.call({ $case: 'put', value: request }, CALL_MS);
+      const result = await link.call({ $case: 'put', value: request }, CALL_MS);
       const returnedMs = performance.now();
       const op = { kind: 'put', key, value } as const;
-      if (told.kind === 'answer') {
-        this.#acknowledged.push({ learner, key, revision: told.revision, calledMs, returnedMs });
+      if (result.kind === 'answer') {
+        this.#acknowledged.push({ learner, key, revision: result.revision, calledMs, returnedMs });
         this.#history.push({ op, calledMs, returnedMs });
-      } else if (told.kind === 'failure' && told.outcome === 'unknown')
+      } else if (result.kind === 'failure' && result.outcome === 'unknown')
         this.#history.push({ op, calledMs, returnedMs: undefined });
     }
   }
@@ -189,6 +189,6 @@ export class StoreClients {
 
 /** Returns undefined if the call fails. */
 async function range(link: StoreLink, given: Partial<RangeRequest>, ms: number): Promise<KeyValue[] | undefined> {
-  const told = await link.call({ $case: 'range', value: RangeRequest.fromPartial(given) }, ms);
-  return told.kind === 'answer' && told.response?.$case === 'range' ? told.response.value.kvs : undefined;
+  const result = await link.call({ $case: 'range', value: RangeRequest.fromPartial(given) }, ms);
+  return result.kind === 'answer' && result.response?.$case === 'range' ? result.response.value.kvs : undefined;
 }

@@ -18,7 +18,7 @@ export const UNNUMBERED: readonly Edit[] = [
 /**
  * Writes `services/ROLE/main.mjs` into the given directory, for each role. Throws if an edit finds nothing to replace.
  */
-export async function buildWith(folder: string, roles: readonly string[], edits: readonly Edit[]): Promise<void> {
+export async function buildWith(directory: string, roles: readonly string[], edits: readonly Edit[]): Promise<void> {
   const unused = new Set(edits);
   const editing: Plugin = {
     name: 'edits',
@@ -39,7 +39,7 @@ export async function buildWith(folder: string, roles: readonly string[], edits:
     absWorkingDir: ROOT,
     entryPoints: roles.map((role) => `services/${role}/main.ts`),
     outbase: '.',
-    outdir: folder,
+    outdir: directory,
     outExtension: { '.js': '.mjs' },
     bundle: true,
     packages: 'external',
@@ -49,5 +49,5 @@ export async function buildWith(folder: string, roles: readonly string[], edits:
   });
   if (unused.size > 0)
     throw new Error(`the sources have changed, and these edits no longer apply: ${[...unused].join('; ')}`);
-  symlinkSync(join(ROOT, 'node_modules'), join(folder, 'node_modules'));
+  symlinkSync(join(ROOT, 'node_modules'), join(directory, 'node_modules'));
 }

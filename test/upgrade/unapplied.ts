@@ -31,10 +31,10 @@ interface Vote {
 }
 
 export async function unappliedIn(data: string): Promise<Unapplied> {
-  const foldersOf = (role: string): string[] =>
+  const directoriesOf = (role: string): string[] =>
     readdirSync(data).flatMap((name) => (name.startsWith(`${role}-`) ? join(data, name) : []));
-  const positions = await Promise.all(foldersOf('learner').map(positionsIn));
-  const acceptors = foldersOf('acceptor');
+  const positions = await Promise.all(directoriesOf('learner').map(positionsIn));
+  const acceptors = directoriesOf('acceptor');
   const votes = new Map<string, Vote>();
   for (const acceptor of acceptors)
     await dumpJournal(readDirectoryDisk(acceptor), (item) => {
@@ -57,8 +57,8 @@ export async function unappliedIn(data: string): Promise<Unapplied> {
   return { versions: [...new Set(versions)].sort((a, b) => a - b), undecided: votes.size - chosen.length, positions };
 }
 
-async function positionsIn(folder: string): Promise<Map<string, number>> {
-  const replica = await readReplica(folder, [UNSCANNED]);
+async function positionsIn(directory: string): Promise<Map<string, number>> {
+  const replica = await readReplica(directory, [UNSCANNED]);
   try {
     return new Map(Array.from(replica.logs(), ({ log, next }) => [log, next]));
   } finally {

@@ -41,9 +41,9 @@ export const calm: Scenario = {
     assert.equal((await kube.status())?.canDecide, true);
     await installer.test?.();
     for (const role of ROLES) {
-      const said = await kube.kubectl(`exec synod-${role}-1 -- cat /proc/1/status /proc/1/mounts`);
+      const output = await kube.kubectl(`exec synod-${role}-1 -- cat /proc/1/status /proc/1/mounts`);
       for (const line of [/^Uid:\s+10001\s/m, /^CapBnd:\s+0+$/m, /^NoNewPrivs:\s+1$/m, /^\S+ \/ \S+ ro,/m])
-        assert.match(said, line);
+        assert.match(output, line);
     }
   },
 };

@@ -28,8 +28,8 @@ async function backedUp(kube: Kube): Promise<void> {
   const time = Date.now() + LAG_MS;
   await until('the backup is up to date', async () => {
     const list = 'synod ctl backup list "$SYNOD_TO" --key-file "$SYNOD_KEY_FILE" --json';
-    const said = await kube.kubectl('exec deployment/synod-backup -- sh -c', list).catch(() => '{"spans":[]}');
-    const { spans } = JSON.parse(said) as { spans: { to: string }[] };
+    const output = await kube.kubectl('exec deployment/synod-backup -- sh -c', list).catch(() => '{"spans":[]}');
+    const { spans } = JSON.parse(output) as { spans: { to: string }[] };
     return spans.some(({ to }) => Date.parse(to) > time);
   });
 }
