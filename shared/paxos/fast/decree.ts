@@ -29,7 +29,7 @@ export class FastDecree implements Attempt {
   readonly #identity: string;
   readonly #votes: FastVotes;
   /** Bit mask of the acceptors that have refused to vote at ballot zero. */
-  #out = 0;
+  #refused = 0;
   /** The time at which the fallback Basic round begins. Undefined while the fast votes may still decide. */
   #recoverAt: number | undefined;
   #round: Round | undefined;
@@ -93,7 +93,7 @@ export class FastDecree implements Attempt {
     if (message.reason === 'conflict' && message.voted !== undefined)
       return this.#vote(acceptor, identityOf(message.voted), message.voted);
     // The acceptor has promised a higher ballot, or has no space for the log or the vote.
-    this.#out |= 1 << acceptor;
+    this.#refused |= 1 << acceptor;
     this.#count();
   }
 
@@ -113,7 +113,7 @@ export class FastDecree implements Attempt {
 
   /** Whether this proposer's value, or another one with votes, can still reach a fast quorum. */
   get #isOpen(): boolean {
-    return this.#votes.isOpen(this.#out | this.#ctx.down);
+    return this.#votes.isOpen(this.#refused | this.#ctx.down);
   }
 
   #chosen(value: Uint8Array): void {
@@ -130,13 +130,13 @@ export class FastDecree implements Attempt {
     const isCollision = this.#votes.voted.some(([identity]) => identity !== this.#identity);
     this.#path = isCollision ? 'recovered' : 'classic';
     if (isCollision) note(ctx, { kind: 'collision', log: this.log, slot: SLOT, ballot: BALLOT_ZERO });
-    const outcome = isCollision ? 'collision' : this.#out === 0 ? 'timeout' : 'rejected';
+    const outcome = isCollision ? 'collision' : this.#refused === 0 ? 'timeout' : 'rejected';
     noteVotes(ctx, outcome, { log: this.log, ballot: BALLOT_ZERO, since: this.since });
     // After a collision, the proposer whose value has the most votes recovers first and the others back off, so that
     // their rounds do not preempt each other.
     this.#recoverAt = isCollision && !this.#isFirst() ? ctx.now + backoffMs(ctx, 1) : ctx.now;
     this.#votes.clear();
-    this.#out = 0;
+    this.#refused = 0;
     this.#beginRound();
   }
 

@@ -53,7 +53,7 @@ interface Flight {
   readonly since: number;
   readonly votes: FastVotes;
   /** Bit mask of the acceptors that rejected the value. */
-  out: number;
+  refused: number;
   /** The greatest ballot that a rejecting acceptor has promised. */
   promised: Ballot;
   /** The greatest fast ballot at which a rejecting acceptor has the log open. */
@@ -172,7 +172,7 @@ export class FastLog {
       identity,
       since: ctx.now,
       votes: new FastVotes(ctx.quorum),
-      out: 0,
+      refused: 0,
       promised: BALLOT_ZERO,
       open: undefined,
       isTaken: false,
@@ -210,7 +210,7 @@ export class FastLog {
       flight.open = maxBallot(flight.open ?? BALLOT_ZERO, message.promised);
     if (message.state === 'open' && message.reason === 'ballot' && sameBallot(message.promised, flight.ballot))
       flight.isTaken = true;
-    flight.out |= 1 << acceptor;
+    flight.refused |= 1 << acceptor;
     this.#count(flight);
   }
 
@@ -239,8 +239,8 @@ export class FastLog {
   }
 
   /** Whether some value can still get a fast quorum in the slot. */
-  #isOpen({ votes, out }: Flight): boolean {
-    return votes.isOpen(out | this.#ctx.down);
+  #isOpen({ votes, refused }: Flight): boolean {
+    return votes.isOpen(refused | this.#ctx.down);
   }
 
   /** Handles a fast quorum for this proposer's value. */
@@ -309,7 +309,7 @@ export class FastLog {
     // The opener sees the same collision and recovers the slot, so wait for the outcome.
     if (isCollision && this.#hasOpener(ballot)) return this.#resolve(flight, path);
     const isOpening = !isOpen && isFast(promised) && compareBallots(promised, ballot) > 0;
-    const why = isCollision ? 'collided' : flight.out === 0 ? 'unreachable' : 'led';
+    const why = isCollision ? 'collided' : flight.refused === 0 ? 'unreachable' : 'led';
     this.#fallBackToLeader(why, path, isOpening ? promised.proposer : undefined);
   }
 
