@@ -142,7 +142,7 @@ test.each([
 ])('a question to a proposer that fails late %s', async (_, isAnswered, isPartitioned) => {
   const { links, clock, look, find } = learner();
   const questions: { resolve: (said: MemberStatus) => void; reject: (error: Error) => void }[] = [];
-  const asked = jest.spyOn(Member.prototype, 'asked').mockReturnValue({
+  const asked = jest.spyOn(Member.prototype, 'statusSource').mockReturnValue({
     role: 'proposer',
     id: 2,
     status: () => new Promise((resolve, reject) => questions.push({ resolve, reject })),
