@@ -13,7 +13,7 @@ import type { Context } from '../services/cli/context.ts';
 import { demo } from '../services/cli/commands/demo.ts';
 import { DEMOS } from '../shared/ops/demo/demos.ts';
 import { errorLine, EXIT, exitCodeOf } from '../services/cli/exit.ts';
-import { UsageError } from '../shared/ops/usage.ts';
+import { UsageError } from '../shared/base/usage.ts';
 import { processIo } from '../services/cli/io.ts';
 import type { Io } from '../services/cli/io.ts';
 import { startCluster } from '../services/local/cluster.ts';

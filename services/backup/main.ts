@@ -3,7 +3,7 @@ import { SynodError } from '../../shared/base/errors.ts';
 import { openTarget } from '../../shared/backup/target.ts';
 import { configure, runMain } from '../../shared/host/main.ts';
 import { locateCluster } from '../../shared/ops/locate.ts';
-import { UsageError } from '../../shared/ops/usage.ts';
+import { UsageError } from '../../shared/base/usage.ts';
 import { realClock } from '../../shared/process/clock.ts';
 import { Lifecycle } from '../../shared/process/lifecycle.ts';
 import { createLogger } from '../../shared/process/telemetry/logger.ts';

@@ -6,7 +6,7 @@ import { SynodError, messageOf } from '../../shared/base/errors.ts';
 import { ClientError } from '../../shared/client/index.ts';
 import { DemoError } from '../../shared/ops/demo/stage.ts';
 import { showLine } from '../../shared/ops/text.ts';
-import { UsageError } from '../../shared/ops/usage.ts';
+import { UsageError } from '../../shared/base/usage.ts';
 
 /** The exit codes of all commands. Scripts rely on them. */
 export const EXIT = {

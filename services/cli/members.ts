@@ -5,7 +5,7 @@
 import type { FaultPeer } from '../../shared/client/faults.ts';
 import { ROLES } from '../../shared/ops/endpoints.ts';
 import type { Endpoints, Place, RoleName } from '../../shared/ops/endpoints.ts';
-import { UsageError } from '../../shared/ops/usage.ts';
+import { UsageError } from '../../shared/base/usage.ts';
 
 /** One member, or all clients. Clients have no address that synodctl could call, so their `place` is undefined. */
 export interface Named {

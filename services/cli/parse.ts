@@ -3,7 +3,7 @@
  * Unlike commander's own errors, a UsageError is printed as JSON with `--json`.
  */
 import { ageText } from '../../shared/ops/text.ts';
-import { UsageError } from '../../shared/ops/usage.ts';
+import { UsageError } from '../../shared/base/usage.ts';
 import { readDuration, readSize, sizeText } from '../../shared/process/config/units.ts';
 import { parseTime } from './time.ts';
 

@@ -7,7 +7,7 @@ import * as z from 'zod';
 import { SynodError, messageOf } from '../../shared/base/errors.ts';
 import { CORE, bodyOf, find } from '../../shared/process/kubernetes.ts';
 import type { Api } from '../../shared/process/kubernetes.ts';
-import { UsageError } from '../../shared/ops/usage.ts';
+import { UsageError } from '../../shared/base/usage.ts';
 import { AUTHORITY } from '../../shared/ops/cert/keys.ts';
 import type { Files, Holder } from '../../shared/ops/cert/keys.ts';
 import { addressesOf, parseMembers } from '../../shared/ops/directory/members.ts';

@@ -1,5 +1,5 @@
 /** Parses a point in time that is given on the command line. */
-import { UsageError } from '../../shared/ops/usage.ts';
+import { UsageError } from '../../shared/base/usage.ts';
 import { readDuration } from '../../shared/process/config/units.ts';
 
 /**

@@ -16,7 +16,7 @@ import { hostOf, isLoopback } from '../rpc/loopback.ts';
 import { LearnerServiceService } from '../wire/gen/synod/v1/learner_service.ts';
 import type { Endpoints, Surroundings } from './endpoints.ts';
 import { ask } from './reach.ts';
-import { UsageError } from './usage.ts';
+import { UsageError } from '../base/usage.ts';
 
 export interface SecretOptions {
   readonly secret?: string | undefined;

@@ -13,7 +13,7 @@ import type { DnsName, HostPort } from '../process/config/values.ts';
 import { NoAnswer } from '../host/discovery/directory.ts';
 import type { MemberLookup } from '../host/discovery/directory.ts';
 import { DnsLookup } from '../host/discovery/dns-lookup.ts';
-import { UsageError } from './usage.ts';
+import { UsageError } from '../base/usage.ts';
 import { FIRST_PORT, HOST, LOOKED_AT, ROLES, START, USUAL } from '../client/local-ports.ts';
 import type { RoleName } from '../client/local-ports.ts';
 

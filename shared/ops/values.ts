@@ -5,7 +5,7 @@ import { Socket } from 'node:net';
 import { buffer } from 'node:stream/consumers';
 import { messageOf } from '../base/errors.ts';
 import { decodeFile } from '../base/text.ts';
-import { UsageError } from './usage.ts';
+import { UsageError } from '../base/usage.ts';
 import { showName, showText } from './text.ts';
 
 const LF = 0x0a;

@@ -10,7 +10,7 @@ import { loadMachines } from '../../../shared/host/own-machines.ts';
 import { storeNumber } from '../../../shared/kv/log.ts';
 import { RETENTION_LOG, STORES_LOG } from '../../../shared/machine/machines.ts';
 import { bytesText, countText, showLine } from '../../../shared/ops/text.ts';
-import { UsageError } from '../../../shared/ops/usage.ts';
+import { UsageError } from '../../../shared/base/usage.ts';
 import { checkRestore } from './check.ts';
 import { restoreAsCluster } from './cluster.ts';
 import { restoreAsStore } from './store.ts';

@@ -18,7 +18,7 @@ import type { Report } from '../../../shared/ops/cert/inspect.ts';
 import { trustDomain, normalizeHosts, isMemberName } from '../../../shared/ops/cert/names.ts';
 import { certificatesIn, clusterOf, dayText, factsOf } from '../../../shared/ops/cert/read.ts';
 import { EXIT } from '../exit.ts';
-import { UsageError } from '../../../shared/ops/usage.ts';
+import { UsageError } from '../../../shared/base/usage.ts';
 import { ROLES } from '../../../shared/client/local-ports.ts';
 import { table } from '../../../shared/ops/table.ts';
 import { showLine } from '../../../shared/ops/text.ts';

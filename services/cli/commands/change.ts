@@ -28,7 +28,7 @@ import {
 import { OK } from '../context.ts';
 import type { Context } from '../context.ts';
 import { EXIT, PartialError } from '../exit.ts';
-import { UsageError } from '../../../shared/ops/usage.ts';
+import { UsageError } from '../../../shared/base/usage.ts';
 import { requireYes } from '../io.ts';
 import { showLine } from '../../../shared/ops/text.ts';
 import { InvalidArgumentError } from '@commander-js/extra-typings';

@@ -6,7 +6,7 @@ import { decodeJson, encodeJson } from '../../../shared/machine/json.ts';
 import { OK } from '../context.ts';
 import type { Context } from '../context.ts';
 import { EXIT, PartialError } from '../exit.ts';
-import { UsageError } from '../../../shared/ops/usage.ts';
+import { UsageError } from '../../../shared/base/usage.ts';
 import { countText, showName } from '../../../shared/ops/text.ts';
 import { askBytes, executeBytes } from './machine.ts';
 import { clusterCommand, group } from '../declare.ts';

@@ -7,7 +7,7 @@ import { DemoError } from '../../../shared/ops/demo/stage.ts';
 import type { Kill, Stage } from '../../../shared/ops/demo/stage.ts';
 import { withPresentAcceptors } from '../../../shared/ops/gather.ts';
 import { showName } from '../../../shared/ops/text.ts';
-import { UsageError } from '../../../shared/ops/usage.ts';
+import { UsageError } from '../../../shared/base/usage.ts';
 import { OK } from '../context.ts';
 import type { Context } from '../context.ts';
 import { TerminalNarrator } from '../demo/narrator.ts';

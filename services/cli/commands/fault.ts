@@ -10,7 +10,7 @@ import type { Context } from '../context.ts';
 import { Endpoints } from '../../../shared/ops/endpoints.ts';
 import type { Place } from '../../../shared/ops/endpoints.ts';
 import { EXIT } from '../exit.ts';
-import { UsageError } from '../../../shared/ops/usage.ts';
+import { UsageError } from '../../../shared/base/usage.ts';
 import { nameOf, readSides, withIds } from '../members.ts';
 import type { Named } from '../members.ts';
 import { Sheet } from '../sheet.ts';

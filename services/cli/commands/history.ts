@@ -12,7 +12,7 @@ import type { ProposalCount } from '../../../shared/wire/gen/synod/v1/history.ts
 import type { HistoryRequest } from '../../../shared/wire/gen/synod/v1/proposer_service.ts';
 import { OK } from '../context.ts';
 import type { Context } from '../context.ts';
-import { UsageError } from '../../../shared/ops/usage.ts';
+import { UsageError } from '../../../shared/base/usage.ts';
 import { Sheet } from '../sheet.ts';
 import { ROLES } from '../../../shared/ops/endpoints.ts';
 import { withOwnIds } from '../../../shared/ops/gather.ts';

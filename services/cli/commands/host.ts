@@ -18,7 +18,7 @@ import { gather } from '../../../shared/ops/gather.ts';
 import { isReady } from '../../../shared/ops/member.ts';
 import { table } from '../../../shared/ops/table.ts';
 import { showLine } from '../../../shared/ops/text.ts';
-import { UsageError } from '../../../shared/ops/usage.ts';
+import { UsageError } from '../../../shared/base/usage.ts';
 import { OK } from '../context.ts';
 import { openCluster } from '../hosts/cluster.ts';
 import type { Cluster, ClusterOptions } from '../hosts/cluster.ts';

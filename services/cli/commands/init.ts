@@ -16,7 +16,7 @@ import type { TlsFiles } from '../../../shared/client/index.ts';
 import { createApi, readAccountFile } from '../../../shared/process/kubernetes.ts';
 import { initialise } from '../../../shared/ops/init.ts';
 import { showLine } from '../../../shared/ops/text.ts';
-import { UsageError } from '../../../shared/ops/usage.ts';
+import { UsageError } from '../../../shared/base/usage.ts';
 import { normalizeHosts } from '../../../shared/ops/cert/names.ts';
 import type { Files } from '../../../shared/ops/cert/keys.ts';
 import { idFormOf } from '../../../shared/ops/cert/provide.ts';

@@ -34,7 +34,7 @@ import type { ConfigurationState } from '../../../shared/membership/successor.ts
 import type { Disk } from '../../../shared/base/disk.ts';
 import { decodeRecord } from '../../../shared/wire/codec/record.ts';
 import { EXIT } from '../exit.ts';
-import { UsageError } from '../../../shared/ops/usage.ts';
+import { UsageError } from '../../../shared/base/usage.ts';
 import type { Io } from '../io.ts';
 import { table } from '../../../shared/ops/table.ts';
 import { bytesText, showLine, showName } from '../../../shared/ops/text.ts';

@@ -4,7 +4,7 @@ import { ClientError } from '../../../shared/client/index.ts';
 import type { KeyValue } from '../../../shared/wire/gen-store/etcd/kv.ts';
 import { OK } from '../context.ts';
 import { EXIT } from '../exit.ts';
-import { UsageError } from '../../../shared/ops/usage.ts';
+import { UsageError } from '../../../shared/base/usage.ts';
 import type { Io } from '../io.ts';
 import { withStore } from '../../../shared/client/store/client.ts';
 import type { StoreClient } from '../../../shared/client/store/client.ts';

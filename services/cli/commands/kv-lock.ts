@@ -18,7 +18,7 @@ import { firstOf, acquire } from '../../../shared/client/store/lock-queue.ts';
 import type { Acquired } from '../../../shared/client/store/lock-queue.ts';
 import { changeStore } from '../store/place.ts';
 import type { StoreContext } from '../store/place.ts';
-import { UsageError } from '../../../shared/ops/usage.ts';
+import { UsageError } from '../../../shared/base/usage.ts';
 import { leaseText, readLease } from '../../../shared/ops/values.ts';
 import { formOf, jsonBytes, jsonKey, readBytes, showBytes, showKey, requireKey, FORM_FLAGS } from '../store/shown.ts';
 import { storeCommand, group } from '../declare.ts';

@@ -6,7 +6,7 @@ import type { StoreClient } from '../../../shared/client/store/client.ts';
 import { spanOf } from '../../../shared/client/store/keys.ts';
 import type { Span } from '../../../shared/client/store/keys.ts';
 import { countText } from '../../../shared/ops/text.ts';
-import { UsageError } from '../../../shared/ops/usage.ts';
+import { UsageError } from '../../../shared/base/usage.ts';
 import { leaseText } from '../../../shared/ops/values.ts';
 import type { KeyValue } from '../../../shared/wire/gen-store/etcd/kv.ts';
 import { KVService, RangeRequest, ResponseHeader } from '../../../shared/wire/gen-store/etcd/rpc.ts';

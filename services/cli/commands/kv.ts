@@ -20,7 +20,7 @@ import type { AlarmMember, RequestOp, ResponseOp } from '../../../shared/wire/ge
 import { OK } from '../context.ts';
 import { EXIT } from '../exit.ts';
 import { changeBy } from '../one-change.ts';
-import { UsageError } from '../../../shared/ops/usage.ts';
+import { UsageError } from '../../../shared/base/usage.ts';
 import { withStore } from '../../../shared/client/store/client.ts';
 import { readPages, spanOf } from '../../../shared/client/store/keys.ts';
 import { changeStore } from '../store/place.ts';

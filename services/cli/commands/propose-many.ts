@@ -8,7 +8,7 @@ import type { ProposeStream } from '../../../shared/client/index.ts';
 import { readPayload } from '../../../shared/wire/codec/client.ts';
 import { OK } from '../context.ts';
 import { EXIT, PartialError, exitCodeOf, worseCode } from '../exit.ts';
-import { UsageError } from '../../../shared/ops/usage.ts';
+import { UsageError } from '../../../shared/base/usage.ts';
 import { shellName } from '../../../shared/ops/text.ts';
 import { parseValue } from '../../../shared/ops/values.ts';
 import type { Printer, Ranges } from './propose-printer.ts';

@@ -2,7 +2,7 @@
 import type { ProposeStream, SynodClient } from '../../../shared/client/index.ts';
 import { OK, withClient } from '../context.ts';
 import type { Context } from '../context.ts';
-import { UsageError } from '../../../shared/ops/usage.ts';
+import { UsageError } from '../../../shared/base/usage.ts';
 import { showName } from '../../../shared/ops/text.ts';
 import { linesOf, linesOfFile } from '../../../shared/ops/values.ts';
 import { pendingSignals } from '../io.ts';

@@ -13,7 +13,7 @@ import {
   type QuorumSystem,
 } from '../../../shared/paxos/quorum/quorum.ts';
 import { EXIT } from '../exit.ts';
-import { UsageError } from '../../../shared/ops/usage.ts';
+import { UsageError } from '../../../shared/base/usage.ts';
 import { legalSystems } from '../../../shared/ops/configuration/operator.ts';
 import { table } from '../../../shared/ops/table.ts';
 import { shellText, showLine } from '../../../shared/ops/text.ts';

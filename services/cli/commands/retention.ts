@@ -11,7 +11,7 @@ import type { Context } from '../context.ts';
 import { names } from '../../../shared/ops/configuration/words.ts';
 import { pollMember } from '../../../shared/ops/gather.ts';
 import { untilInterrupted } from '../../../shared/ops/reach.ts';
-import { UsageError } from '../../../shared/ops/usage.ts';
+import { UsageError } from '../../../shared/base/usage.ts';
 import { countText, showName, readName } from '../../../shared/ops/text.ts';
 import type { LearnerLog } from '../../../shared/wire/gen/synod/v1/learner.ts';
 import { confirmDeletion } from '../io.ts';

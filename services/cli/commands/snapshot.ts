@@ -4,7 +4,7 @@ import { ClientError } from '../../../shared/client/index.ts';
 import type { Recorded } from '../../../shared/kv/snapshot.ts';
 import { OK } from '../context.ts';
 import { EXIT, nothingDone, PartialError } from '../exit.ts';
-import { UsageError } from '../../../shared/ops/usage.ts';
+import { UsageError } from '../../../shared/base/usage.ts';
 import type { Io } from '../io.ts';
 import { withStore } from '../../../shared/client/store/client.ts';
 import type { StoreClient, StorePlace } from '../../../shared/client/store/client.ts';

@@ -16,7 +16,7 @@ import type { StoreRow } from '../../../shared/ops/store/rows.ts';
 import { placeNew, requireGroup, unplaceDeleted } from '../store/groups.ts';
 import { table } from '../../../shared/ops/table.ts';
 import { bytesText, countText } from '../../../shared/ops/text.ts';
-import { UsageError } from '../../../shared/ops/usage.ts';
+import { UsageError } from '../../../shared/base/usage.ts';
 import { confirmDeletion } from '../io.ts';
 import { executeAsSeen } from './machine.ts';
 import { moveStoreCommand } from './store-move.ts';

@@ -9,7 +9,7 @@ import { readPayload } from '../../../shared/wire/codec/client.ts';
 import { OK, withClient } from '../context.ts';
 import { openTo } from '../../../shared/ops/reach.ts';
 import type { Context } from '../context.ts';
-import { UsageError } from '../../../shared/ops/usage.ts';
+import { UsageError } from '../../../shared/base/usage.ts';
 import { ageText, showLine, showName, timeText, readName } from '../../../shared/ops/text.ts';
 import { changeBy } from '../one-change.ts';
 import { TextChart } from '../trace/chart.ts';

@@ -6,7 +6,7 @@ import type { Seen } from '../../../shared/ops/configuration/acceptors.ts';
 import type { Member } from '../../../shared/ops/directory/record.ts';
 import { gather } from '../../../shared/ops/gather.ts';
 import { showLine } from '../../../shared/ops/text.ts';
-import { UsageError } from '../../../shared/ops/usage.ts';
+import { UsageError } from '../../../shared/base/usage.ts';
 import { ACCEPTORS_MIN } from '../../../shared/paxos/quorum/quorum.ts';
 import { OK } from '../context.ts';
 import { openCluster } from '../hosts/cluster.ts';

@@ -1,5 +1,5 @@
 /** The flags of `synodctl cluster restore`. Every start loads this file, so it must not import LMDB. */
-import { UsageError } from '../../../shared/ops/usage.ts';
+import { UsageError } from '../../../shared/base/usage.ts';
 import { ACCEPTORS_MAX, ACCEPTORS_MIN } from '../../../shared/paxos/quorum/quorum.ts';
 import { syntax, JSON_FLAG } from '../flags.ts';
 import type { FlagsOf } from '../flags.ts';

@@ -7,7 +7,7 @@ import { isQuorumSetting, QUORUM_FORMS, quorumSystem } from '../../../shared/pax
 import { newId } from '../../../shared/process/clock.ts';
 import { configurationId } from '../../../shared/host/configuration.ts';
 import { requireComplete } from '../../../shared/process/files.ts';
-import { UsageError } from '../../../shared/ops/usage.ts';
+import { UsageError } from '../../../shared/base/usage.ts';
 import type { RestoreFlags } from './flags.ts';
 
 /** The cluster that the restore will create. */

@@ -18,7 +18,7 @@ import { requireScannable } from '../../../shared/replica/lmdb/scannable.ts';
 import type { ReplicaIdentity } from '../../../shared/replica/types.ts';
 import { storeLog, storeNumber } from '../../../shared/kv/log.ts';
 import { bytesText, countText, showLine } from '../../../shared/ops/text.ts';
-import { UsageError } from '../../../shared/ops/usage.ts';
+import { UsageError } from '../../../shared/base/usage.ts';
 import { EXIT } from '../exit.ts';
 import type { Io } from '../io.ts';
 import { superviseChild } from './supervise-child.ts';

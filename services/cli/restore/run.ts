@@ -13,7 +13,7 @@ import { UNSCANNED, WITHOUT_SCAN } from '../../../shared/replica/lmdb/scannable.
 import { LOST_IDENTITY } from '../../../shared/replica/identity.ts';
 import type { ReplicaIdentity } from '../../../shared/replica/types.ts';
 import { EXIT } from '../exit.ts';
-import { UsageError } from '../../../shared/ops/usage.ts';
+import { UsageError } from '../../../shared/base/usage.ts';
 import { readLine } from '../io.ts';
 import type { Io } from '../io.ts';
 import { START_WITH } from '../../../shared/client/local-ports.ts';

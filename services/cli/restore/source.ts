@@ -19,7 +19,7 @@ import { requireReplicaIn } from '../../../shared/replica/lmdb/files.ts';
 import { asLeftOut, readReplica } from '../../../shared/replica/lmdb/open.ts';
 import { lockToRead } from '../../../shared/process/directory-lock.ts';
 import type { Replica } from '../../../shared/replica/replica.ts';
-import { UsageError } from '../../../shared/ops/usage.ts';
+import { UsageError } from '../../../shared/base/usage.ts';
 import { listStores, placeStores, withGroups } from './stores.ts';
 import type { NamedStore, PlacedStore } from './stores.ts';
 import { readSoundEntries, relisted } from './relist.ts';

@@ -9,7 +9,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { convertProcessSignalToExitCode } from 'node:util';
 import { messageOf } from '../../../shared/base/errors.ts';
 import { TIMER_MS_MAX } from '../../../shared/process/clock.ts';
-import { UsageError } from '../../../shared/ops/usage.ts';
+import { UsageError } from '../../../shared/base/usage.ts';
 import type { Io } from '../io.ts';
 import type { HeldLease } from '../../../shared/client/store/held.ts';
 

@@ -10,7 +10,7 @@ import { MaintenanceService } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import { InstallServiceService } from '../../../shared/wire/gen-store/synod/store/v1/install.ts';
 import type { InstallRequest, InstallResponse } from '../../../shared/wire/gen-store/synod/store/v1/install.ts';
 import type { SnapshotOrigin, SnapshotRecord } from '../../../shared/wire/gen-store/synod/store/v1/snapshot.ts';
-import { UsageError } from '../../../shared/ops/usage.ts';
+import { UsageError } from '../../../shared/base/usage.ts';
 
 /** Maximum size of one part of an install. A single larger record is sent as a part of its own. */
 const PART_BYTES = 1024 * 1024;

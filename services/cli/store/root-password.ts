@@ -9,7 +9,7 @@ import { decodeFile } from '../../../shared/base/text.ts';
 import type { StorePlace } from '../../../shared/client/store/client.ts';
 import { PASSWORD_BYTES_MAX } from '../../../shared/kv/passwords.ts';
 import { ROOT } from '../../../shared/kv/users.ts';
-import { UsageError } from '../../../shared/ops/usage.ts';
+import { UsageError } from '../../../shared/base/usage.ts';
 import type { Io } from '../io.ts';
 
 const WHY = 'the source had login on, and its passwords cannot be copied';

@@ -1,5 +1,5 @@
 /** Parses keys and values from the command line, and formats them for output. */
-import { UsageError } from '../../../shared/ops/usage.ts';
+import { UsageError } from '../../../shared/base/usage.ts';
 import { pendingSignals } from '../io.ts';
 import type { Io } from '../io.ts';
 import {

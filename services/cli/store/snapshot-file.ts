@@ -25,7 +25,7 @@ import type { Recorded } from '../../../shared/kv/snapshot.ts';
 import { MaintenanceService } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import type { SnapshotResponse } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import { replaceFileWith } from '../../../shared/process/files.ts';
-import { UsageError } from '../../../shared/ops/usage.ts';
+import { UsageError } from '../../../shared/base/usage.ts';
 import { PartialError } from '../exit.ts';
 import type { Io } from '../io.ts';
 import type { StoreClient } from '../../../shared/client/store/client.ts';

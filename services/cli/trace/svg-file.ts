@@ -3,7 +3,7 @@ import { appendFileSync, closeSync, constants, openSync, rmSync, statSync, write
 import { messageOf } from '../../../shared/base/errors.ts';
 import { isThere } from '../../../shared/process/files.ts';
 import { showName } from '../../../shared/ops/text.ts';
-import { UsageError } from '../../../shared/ops/usage.ts';
+import { UsageError } from '../../../shared/base/usage.ts';
 import { EXIT, PartialError } from '../exit.ts';
 
 /**

@@ -2,7 +2,7 @@
 import type { ServerResponse } from 'node:http';
 import { SynodError, messageOf, shortened } from '../../../shared/base/errors.ts';
 import type { Code, Outcome } from '../../../shared/base/errors.ts';
-import { UsageError } from '../../../shared/ops/usage.ts';
+import { UsageError } from '../../../shared/base/usage.ts';
 import { Refusal } from './guard.ts';
 
 const STATUSES: Readonly<Record<Code, number>> = {

@@ -6,7 +6,7 @@
 import { X509Certificate, createPrivateKey } from 'node:crypto';
 import { SynodError, messageOf } from '../../base/errors.ts';
 import { DAY_MS } from '../../base/timing.ts';
-import { UsageError } from '../usage.ts';
+import { UsageError } from '../../base/usage.ts';
 import { trustDomain, normalizeHosts, isMemberName } from './names.ts';
 import { clusterOf, dayText, factsOf } from './read.ts';
 import { makePair } from './x509.ts';

@@ -12,7 +12,7 @@ import { ACCEPTORS_MAX, ACCEPTORS_MIN } from '../../paxos/quorum/quorum.ts';
 import { hostPortText } from '../../process/config/values.ts';
 import { revokedLines } from '../cert/keys.ts';
 import { textIn } from '../cert/read.ts';
-import { UsageError } from '../usage.ts';
+import { UsageError } from '../../base/usage.ts';
 import type { ClusterDirectory } from './directory.ts';
 import { groupByHost, placeMembers, requireSameGroup, withGroup } from './hosts.ts';
 import type { NamedHost } from './hosts.ts';

@@ -9,7 +9,7 @@ import type { RoleName } from '../../client/local-ports.ts';
 import { DEFAULT_GROUP, GROUP_FORM, GROUP_NAME, groupOf } from '../../membership/groups.ts';
 import { ZONE_FORM, ZONE_NAME } from '../../membership/member-list.ts';
 import { normalizeHosts } from '../cert/names.ts';
-import { UsageError } from '../usage.ts';
+import { UsageError } from '../../base/usage.ts';
 import { hostOf, nameOf } from './members.ts';
 import type { Member } from './record.ts';
 

@@ -5,7 +5,7 @@ import { endpoints, parseHostPort } from '../../process/config/values.ts';
 import { holderFor } from '../cert/keys.ts';
 import type { Holder } from '../cert/keys.ts';
 import { normalizeHosts } from '../cert/names.ts';
-import { UsageError } from '../usage.ts';
+import { UsageError } from '../../base/usage.ts';
 import type { Founders, Member } from './record.ts';
 
 /**

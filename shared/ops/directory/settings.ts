@@ -6,7 +6,7 @@ import { listenUrls } from '../../process/config/values.ts';
 import { isLoopback } from '../../rpc/loopback.ts';
 import type { Files } from '../cert/keys.ts';
 import { shellText } from '../text.ts';
-import { UsageError } from '../usage.ts';
+import { UsageError } from '../../base/usage.ts';
 import { formatHosts } from './hosts.ts';
 import { formatMembers, hostOf, nameOf } from './members.ts';
 import type { Member } from './record.ts';

@@ -6,7 +6,7 @@ import { locate, parsePortBase, parseStore, splitEndpoint } from '../../client/l
 import type { LocationFlags, Setting, StoreAddresses } from '../../client/locate.ts';
 import type { StorePlace } from '../../client/store/client.ts';
 import type { Surroundings } from '../endpoints.ts';
-import { UsageError } from '../usage.ts';
+import { UsageError } from '../../base/usage.ts';
 
 /** Throws UsageError for an invalid setting, and UNAVAILABLE if no learner of the local cluster serves a store. */
 export async function findStore(

@@ -20,7 +20,7 @@ import { run } from '../../../services/cli/program.ts';
 import { errorLine, EXIT, worseCode } from '../../../services/cli/exit.ts';
 import { SynodError } from '../../../shared/base/errors.ts';
 import { table } from '../../../shared/ops/table.ts';
-import { UsageError } from '../../../shared/ops/usage.ts';
+import { UsageError } from '../../../shared/base/usage.ts';
 import { ageText, bytesText, showName } from '../../../shared/ops/text.ts';
 import { linesOf, parseValue, showValue } from '../../../shared/ops/values.ts';
 import { SynodClient } from '../../../shared/client/client.ts';

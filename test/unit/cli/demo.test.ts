@@ -16,7 +16,7 @@ import type { Narrator } from '../../../shared/ops/demo/narrator.ts';
 import { TerminalNarrator } from '../../../services/cli/demo/narrator.ts';
 import { parseEndpoints } from '../../../shared/ops/endpoints.ts';
 import { errorLine, exitCodeOf } from '../../../services/cli/exit.ts';
-import { UsageError } from '../../../shared/ops/usage.ts';
+import { UsageError } from '../../../shared/base/usage.ts';
 import type { Member } from '../../../shared/ops/gather.ts';
 import type { Ballot } from '../../../shared/client/index.ts';
 import type { Traced } from '../../../shared/client/trace.ts';

@@ -17,7 +17,7 @@ import type { AnyRoute, Call, ConsoleContext } from '../../../services/console/s
 import { SynodError } from '../../../shared/base/errors.ts';
 import { loadConfig } from '../../../shared/process/config/load.ts';
 import { createLogger } from '../../../shared/process/telemetry/logger.ts';
-import { UsageError } from '../../../shared/ops/usage.ts';
+import { UsageError } from '../../../shared/base/usage.ts';
 import { open, send } from '../../support/console-http.ts';
 
 const TOKEN = 'a-token-of-the-test';

@@ -10,7 +10,7 @@ import { DEFAULT_STORE } from '../../../../shared/machine/stores.ts';
 import { findStore, parseUser } from '../../../../shared/ops/store/place.ts';
 import { askLearners, listStores, placesOf } from '../../../../shared/ops/store/served.ts';
 import type { Learner, Listed } from '../../../../shared/ops/store/served.ts';
-import { UsageError } from '../../../../shared/ops/usage.ts';
+import { UsageError } from '../../../../shared/base/usage.ts';
 import { AuthService } from '../../../../shared/wire/gen-store/etcd/rpc.ts';
 import type { StoreUser } from '../../api/protocol.ts';
 import type { ConsoleContext } from '../route.ts';
