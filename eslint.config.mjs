@@ -123,7 +123,7 @@ export default defineConfig(
   {
     files: SOCKET_FREE,
     ignores: PLUGS,
-    rules: { 'no-restricted-imports': ['error', { patterns: [{ regex: '^[^.]', message: RELATIVE_ONLY }] }] },
+    rules: { 'no-restricted-imports': ['error', { patterns: [{ regex: '^[^.#]', message: RELATIVE_ONLY }] }] },
   },
   {
     files: ['shared/journal/**/*.ts', 'shared/base/sha256.ts', 'shared/replica/checksums.ts'],
@@ -132,7 +132,7 @@ export default defineConfig(
       // deterministic.
       'no-restricted-imports': [
         'error',
-        { patterns: [{ regex: '^(?!node:(zlib|crypto)$)[^.]', message: RELATIVE_ONLY }] },
+        { patterns: [{ regex: '^(?!node:(zlib|crypto)$)[^.#]', message: RELATIVE_ONLY }] },
       ],
     },
   },

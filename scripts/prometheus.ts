@@ -5,8 +5,8 @@
 import { spawn } from 'node:child_process';
 import { accessSync, constants } from 'node:fs';
 import { delimiter, join } from 'node:path';
-import { SynodError, messageOf } from '../shared/base/errors.ts';
-import { makeDirectory } from '../shared/process/files.ts';
+import { SynodError, messageOf } from '#shared/base/errors.ts';
+import { makeDirectory } from '#shared/process/files.ts';
 
 /** Installation instructions, shown when Prometheus is missing. */
 export const HOW_TO_GET =

@@ -8,7 +8,7 @@ import { closeSync, openSync, readFileSync, rmSync, writeFileSync } from 'node:f
 import { constants, setPriority } from 'node:os';
 import { dirname, join } from 'node:path';
 import { parseArgs } from 'node:util';
-import { makeDirectory } from '../shared/process/files.ts';
+import { makeDirectory } from '#shared/process/files.ts';
 import { ROOT } from './prepare.mjs';
 
 const HELP = `usage: npm run proof -- [--out FILE] [--rehearse]

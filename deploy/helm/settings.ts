@@ -9,8 +9,8 @@ import { consoleSettings } from '../../services/console/config.ts';
 import { learnerSettings } from '../../services/learner/config.ts';
 import { proposerSettings } from '../../services/proposer/config.ts';
 import { scalerSettings } from '../../services/scaler/config.ts';
-import { envOf } from '../../shared/process/config/load.ts';
-import type { Meta } from '../../shared/process/config/values.ts';
+import { envOf } from '#shared/process/config/load.ts';
+import type { Meta } from '#shared/process/config/values.ts';
 import { CHART } from './render.ts';
 
 export const RULES_FILE = `${CHART}/settings.json`;

@@ -1,7 +1,7 @@
 /** `npm run dashboards`: regenerates the dashboards and the Prometheus files from their sources. */
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { messageOf } from '../../shared/base/errors.ts';
+import { messageOf } from '#shared/base/errors.ts';
 import { madeFiles } from './files.ts';
 
 const HELP = `npm run dashboards [-- --check]: the dashboards and rules that are made from sources

@@ -6,7 +6,7 @@ import {
   LOG_REASONS,
   MACHINE_REASONS,
   STORE_REASONS,
-} from '../../shared/base/reasons.ts';
+} from '#shared/base/reasons.ts';
 import { code, page, table } from './markdown.ts';
 
 function reasonsTable(reasons: Readonly<Record<string, string>>): string {

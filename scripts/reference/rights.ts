@@ -1,7 +1,7 @@
 /** Generates the reference page of who may call each method, from the same tables that the servers enforce. */
-import { RIGHTS } from '../../shared/wire/rights.ts';
-import type { Rights } from '../../shared/wire/rights.ts';
-import { STORE_RIGHTS } from '../../shared/wire/store-rights.ts';
+import { RIGHTS } from '#shared/wire/rights.ts';
+import type { Rights } from '#shared/wire/rights.ts';
+import { STORE_RIGHTS } from '#shared/wire/store-rights.ts';
 import { code, grouped, page, table } from './markdown.ts';
 
 /** Formats a table with one row for each combination of a service and a set of allowed callers. */

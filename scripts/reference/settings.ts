@@ -7,7 +7,7 @@ import { learnerSettings } from '../../services/learner/config.ts';
 import { nodeSettings } from '../../services/node/config.ts';
 import { proposerSettings } from '../../services/proposer/config.ts';
 import { scalerSettings } from '../../services/scaler/config.ts';
-import type { Meta } from '../../shared/process/config/values.ts';
+import type { Meta } from '#shared/process/config/values.ts';
 import { code, page, table } from './markdown.ts';
 
 const HEAD = [

@@ -2,10 +2,10 @@
  * Unary calls that wait for an answer from the acceptor's state machine. A periodic sweep fails all calls whose
  * deadline has passed, so no call needs a timer of its own.
  */
-import { SynodError } from '../../shared/base/errors.ts';
-import type { AcceptorEvent } from '../../shared/paxos/acceptor/acceptor.ts';
-import type { Fetched, FromAcceptor } from '../../shared/paxos/messages.ts';
-import type { Clock } from '../../shared/base/clock.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import type { AcceptorEvent } from '#shared/paxos/acceptor/acceptor.ts';
+import type { Fetched, FromAcceptor } from '#shared/paxos/messages.ts';
+import type { Clock } from '#shared/base/clock.ts';
 
 export interface Inherited {
   readonly kind: 'inherited';

@@ -2,13 +2,13 @@
  * Journal compaction. A journal can only be trimmed from its beginning, so one old vote that is still needed would keep
  * every later segment on disk. Such votes are "moved": written again at the end of the journal. This file selects them.
  */
-import { LIMITS } from '../../shared/base/limits.ts';
-import type { Journal } from '../../shared/journal/port.ts';
-import type { LogRecord } from '../../shared/paxos/acceptor/log.ts';
-import { RECORD_BYTES, TRIM_RESERVE } from '../../shared/paxos/acceptor/output.ts';
-import type { AcceptorState } from '../../shared/paxos/acceptor/state.ts';
-import type { AcceptorEvent } from '../../shared/paxos/acceptor/types.ts';
-import { SECTOR_BYTES, type Weight } from '../../shared/paxos/acceptor/vote-index.ts';
+import { LIMITS } from '#shared/base/limits.ts';
+import type { Journal } from '#shared/journal/port.ts';
+import type { LogRecord } from '#shared/paxos/acceptor/log.ts';
+import { RECORD_BYTES, TRIM_RESERVE } from '#shared/paxos/acceptor/output.ts';
+import type { AcceptorState } from '#shared/paxos/acceptor/state.ts';
+import type { AcceptorEvent } from '#shared/paxos/acceptor/types.ts';
+import { SECTOR_BYTES, type Weight } from '#shared/paxos/acceptor/vote-index.ts';
 import { RELIEF_BYTES, type JournalSpace } from './space.ts';
 
 /** A log with at most this many bytes of votes is moved as a whole, however little space that frees. */

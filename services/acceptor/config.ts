@@ -1,18 +1,18 @@
 /** The settings of an acceptor. */
 import * as z from 'zod';
-import { LIMITS } from '../../shared/base/limits.ts';
-import { JOURNAL_DEFAULTS } from '../../shared/journal/index.ts';
-import { ACCEPTOR_DEFAULTS } from '../../shared/paxos/acceptor/acceptor.ts';
-import { ACCEPTORS_MIN } from '../../shared/paxos/quorum/quorum.ts';
+import { LIMITS } from '#shared/base/limits.ts';
+import { JOURNAL_DEFAULTS } from '#shared/journal/index.ts';
+import { ACCEPTOR_DEFAULTS } from '#shared/paxos/acceptor/acceptor.ts';
+import { ACCEPTORS_MIN } from '#shared/paxos/quorum/quorum.ts';
 import {
   addressBook,
   commonSettings,
   dataDirectorySetting,
   discoverySettings,
   quorumFault,
-} from '../../shared/host/settings.ts';
-import { duration, integer, optional, size } from '../../shared/process/config/values.ts';
-import { heapLimit } from '../../shared/process/heap.ts';
+} from '#shared/host/settings.ts';
+import { duration, integer, optional, size } from '#shared/process/config/values.ts';
+import { heapLimit } from '#shared/process/heap.ts';
 
 const MIB = 1024 * 1024;
 const mib = (bytes: number): string => `${bytes / MIB}MiB`;

@@ -4,25 +4,25 @@
  *
  *   sessions, followers, calls ─▶ post ─▶ gate (R17) ─▶ node ─▶ acceptor ─▶ journal ─▶ send
  */
-import { assertNever } from '../../shared/base/assert.ts';
-import type { Acceptor, AcceptorEvent } from '../../shared/paxos/acceptor/acceptor.ts';
-import { BALLOT_ZERO, formatBallot, isFast } from '../../shared/paxos/ballot.ts';
-import type { Introduction, IntroductionAnswer, RosterState } from '../../shared/membership/introduction.ts';
-import type { Accept, Ended, FromAcceptor, RejectReason, Tip, ToLearner, Votes } from '../../shared/paxos/messages.ts';
-import type { Note } from '../../shared/paxos/notes.ts';
-import { groupOfLearner } from '../../shared/membership/member-list.ts';
-import type { Refusal } from '../../shared/membership/refusals.ts';
-import type { Finding } from '../../shared/membership/roster.ts';
-import type { Voters } from '../../shared/membership/zones.ts';
-import type { Clock, Random } from '../../shared/base/clock.ts';
-import type { Journal } from '../../shared/journal/port.ts';
-import type { Log } from '../../shared/base/log.ts';
-import { disksOf } from '../../shared/membership/introduction.ts';
-import type { Welcome } from '../../shared/wire/codec/introduction.ts';
-import type { Scheduler } from '../../shared/base/scheduler.ts';
-import { Shortage } from '../../shared/base/shortage.ts';
-import { beatOf, Ticker } from '../../shared/base/ticker.ts';
-import { PROBE } from '../../shared/paxos/messages.ts';
+import { assertNever } from '#shared/base/assert.ts';
+import type { Acceptor, AcceptorEvent } from '#shared/paxos/acceptor/acceptor.ts';
+import { BALLOT_ZERO, formatBallot, isFast } from '#shared/paxos/ballot.ts';
+import type { Introduction, IntroductionAnswer, RosterState } from '#shared/membership/introduction.ts';
+import type { Accept, Ended, FromAcceptor, RejectReason, Tip, ToLearner, Votes } from '#shared/paxos/messages.ts';
+import type { Note } from '#shared/paxos/notes.ts';
+import { groupOfLearner } from '#shared/membership/member-list.ts';
+import type { Refusal } from '#shared/membership/refusals.ts';
+import type { Finding } from '#shared/membership/roster.ts';
+import type { Voters } from '#shared/membership/zones.ts';
+import type { Clock, Random } from '#shared/base/clock.ts';
+import type { Journal } from '#shared/journal/port.ts';
+import type { Log } from '#shared/base/log.ts';
+import { disksOf } from '#shared/membership/introduction.ts';
+import type { Welcome } from '#shared/wire/codec/introduction.ts';
+import type { Scheduler } from '#shared/base/scheduler.ts';
+import { Shortage } from '#shared/base/shortage.ts';
+import { beatOf, Ticker } from '#shared/base/ticker.ts';
+import { PROBE } from '#shared/paxos/messages.ts';
 import type { AcceptorTrace } from './trace.ts';
 import { CALL, Calls } from './calls.ts';
 import { rewritesFor } from './compaction.ts';

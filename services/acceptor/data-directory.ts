@@ -1,7 +1,7 @@
 /**
  * Reads an acceptor's state back from its disk: disk identity, configurations, journals, votes and promises, rosters.
  */
-import { messageOf, SynodError } from '../../shared/base/errors.ts';
+import { messageOf, SynodError } from '#shared/base/errors.ts';
 import {
   hasChanged,
   isObsolete,
@@ -21,17 +21,17 @@ import {
   withFileNames,
   writeConfigurations,
   writeRoster,
-} from '../../shared/journal/index.ts';
-import type { JournalOptions, OpenedJournal, DiskIdentity } from '../../shared/journal/index.ts';
+} from '#shared/journal/index.ts';
+import type { JournalOptions, OpenedJournal, DiskIdentity } from '#shared/journal/index.ts';
 import { JournalSpace, type SpaceLimits } from './space.ts';
 import { replay } from './node.ts';
 import type { DataDirectory, Opened } from './reconfiguration/epoch.ts';
-import { Acceptor } from '../../shared/paxos/acceptor/acceptor.ts';
-import type { AcceptorOptions } from '../../shared/paxos/acceptor/acceptor.ts';
-import { provesTakingPart } from '../../shared/paxos/acceptor/inheritance.ts';
-import { diskErrorCode } from '../../shared/base/disk.ts';
-import type { Disk } from '../../shared/base/disk.ts';
-import { decodeRecord, encodeRecord } from '../../shared/wire/codec/record.ts';
+import { Acceptor } from '#shared/paxos/acceptor/acceptor.ts';
+import type { AcceptorOptions } from '#shared/paxos/acceptor/acceptor.ts';
+import { provesTakingPart } from '#shared/paxos/acceptor/inheritance.ts';
+import { diskErrorCode } from '#shared/base/disk.ts';
+import type { Disk } from '#shared/base/disk.ts';
+import { decodeRecord, encodeRecord } from '#shared/wire/codec/record.ts';
 
 export interface RestoreOptions {
   readonly cluster: string;

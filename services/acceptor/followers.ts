@@ -6,20 +6,20 @@
  * drains, the learner is sent the head (highest slot, watermark, floor) of each affected log, and fetches the missing
  * votes itself (R14).
  */
-import { SynodError } from '../../shared/base/errors.ts';
-import type { Configuration } from '../../shared/membership/configuration.ts';
-import { follows, groupOf } from '../../shared/membership/groups.ts';
-import type { Placed } from '../../shared/membership/groups.ts';
-import { learnerBit, PROBE, type Ended, type Tip, type ToLearner, type Votes } from '../../shared/paxos/messages.ts';
-import type { Listener, Stream } from '../../shared/wire/calls.ts';
-import type { Header } from '../../shared/wire/codec/header.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import type { Configuration } from '#shared/membership/configuration.ts';
+import { follows, groupOf } from '#shared/membership/groups.ts';
+import type { Placed } from '#shared/membership/groups.ts';
+import { learnerBit, PROBE, type Ended, type Tip, type ToLearner, type Votes } from '#shared/paxos/messages.ts';
+import type { Listener, Stream } from '#shared/wire/calls.ts';
+import type { Header } from '#shared/wire/codec/header.ts';
 import {
   decodeFollowRequest,
   encodeFollowNotice,
   encodeFollowWelcome,
   encodeToLearner,
-} from '../../shared/wire/codec/learner.ts';
-import type { FollowHello, FromLearner } from '../../shared/wire/codec/learner.ts';
+} from '#shared/wire/codec/learner.ts';
+import type { FollowHello, FromLearner } from '#shared/wire/codec/learner.ts';
 import { MemberStream, type StreamPorts } from './member-stream.ts';
 import { UnsentVotes } from './unsent-votes.ts';
 

@@ -1,8 +1,8 @@
 /**
  * Divides an acceptor's memory budget (R14). Each share has a fixed cap, because longer queues would only add latency.
  */
-import type { Memory } from '../../shared/base/budget.ts';
-import type { Timing } from '../../shared/base/timing.ts';
+import type { Memory } from '#shared/base/budget.ts';
+import type { Timing } from '#shared/base/timing.ts';
 import type { LoadLimits } from './loads.ts';
 
 const MIB = 1024 * 1024;

@@ -3,16 +3,16 @@
  * interleaved on disk, so the loads of one tick share a read. When a thousand such logs are handed over in a
  * reconfiguration (R17), their part of the journal is then read once, not a thousand times.
  */
-import type { Batch } from '../../shared/base/batch.ts';
-import type { Budget, Permit } from '../../shared/base/budget.ts';
-import { Fifo } from '../../shared/base/fifo.ts';
-import type { InboxPorts } from '../../shared/base/inbox.ts';
-import { RangeMap } from '../../shared/base/range-map.ts';
-import type { AcceptorEffect } from '../../shared/paxos/acceptor/acceptor.ts';
-import type { Ballot } from '../../shared/paxos/ballot.ts';
-import type { VoteRange } from '../../shared/paxos/messages.ts';
-import type { Journal } from '../../shared/journal/port.ts';
-import { logOfVote, voteReader } from '../../shared/wire/codec/record.ts';
+import type { Batch } from '#shared/base/batch.ts';
+import type { Budget, Permit } from '#shared/base/budget.ts';
+import { Fifo } from '#shared/base/fifo.ts';
+import type { InboxPorts } from '#shared/base/inbox.ts';
+import { RangeMap } from '#shared/base/range-map.ts';
+import type { AcceptorEffect } from '#shared/paxos/acceptor/acceptor.ts';
+import type { Ballot } from '#shared/paxos/ballot.ts';
+import type { VoteRange } from '#shared/paxos/messages.ts';
+import type { Journal } from '#shared/journal/port.ts';
+import { logOfVote, voteReader } from '#shared/wire/codec/record.ts';
 
 type Asked = Extract<AcceptorEffect, { kind: 'load' }>;
 export type Load = Pick<Asked, 'id' | 'log' | 'from' | 'to' | 'pieces'>;

@@ -2,18 +2,18 @@
  * The acceptor's end of a stream from a proposer or learner. It handles what both kinds share: the hello that binds the
  * stream to one configuration (R17), echoing heartbeats, and a send queue bounded in bytes (R14).
  */
-import type { Clock } from '../../shared/base/clock.ts';
-import { SynodError } from '../../shared/base/errors.ts';
-import type { Log } from '../../shared/base/log.ts';
-import type { Timing } from '../../shared/base/timing.ts';
-import type { Configuration } from '../../shared/membership/configuration.ts';
-import type { ClusterMembers } from '../../shared/membership/member-list.ts';
-import type { AcceptorEvent } from '../../shared/paxos/acceptor/acceptor.ts';
-import type { Listener, Stream } from '../../shared/wire/calls.ts';
-import { checkHeader, type Expected, type Header } from '../../shared/wire/codec/header.ts';
-import type { Welcome } from '../../shared/wire/codec/introduction.ts';
-import { encodePulse, type Pulsed } from '../../shared/wire/codec/pulse.ts';
-import { StreamWriter, type StreamWriterOptions } from '../../shared/wire/stream-writer.ts';
+import type { Clock } from '#shared/base/clock.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import type { Log } from '#shared/base/log.ts';
+import type { Timing } from '#shared/base/timing.ts';
+import type { Configuration } from '#shared/membership/configuration.ts';
+import type { ClusterMembers } from '#shared/membership/member-list.ts';
+import type { AcceptorEvent } from '#shared/paxos/acceptor/acceptor.ts';
+import type { Listener, Stream } from '#shared/wire/calls.ts';
+import { checkHeader, type Expected, type Header } from '#shared/wire/codec/header.ts';
+import type { Welcome } from '#shared/wire/codec/introduction.ts';
+import { encodePulse, type Pulsed } from '#shared/wire/codec/pulse.ts';
+import { StreamWriter, type StreamWriterOptions } from '#shared/wire/stream-writer.ts';
 import type { Core } from './core.ts';
 import type { ListedMembers } from './members/listed.ts';
 

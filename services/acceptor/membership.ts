@@ -3,19 +3,19 @@
  * and exchanges its introductions with the other acceptors. Until the machine allows voting, `admit` refuses every
  * request except introductions.
  */
-import { assertNever } from '../../shared/base/assert.ts';
-import { messageOf, SynodError } from '../../shared/base/errors.ts';
+import { assertNever } from '#shared/base/assert.ts';
+import { messageOf, SynodError } from '#shared/base/errors.ts';
 import type {
   Disks,
   Introduction,
   IntroductionAnswer,
   Remembered,
   RosterState,
-} from '../../shared/membership/introduction.ts';
-import { disksOf, formatDisks, sameDisks } from '../../shared/membership/introduction.ts';
-import { explain, foreignLearner, forCaller, isRefusal } from '../../shared/membership/refusals.ts';
-import type { Refusal } from '../../shared/membership/refusals.ts';
-import { RosterKeeper } from '../../shared/membership/roster.ts';
+} from '#shared/membership/introduction.ts';
+import { disksOf, formatDisks, sameDisks } from '#shared/membership/introduction.ts';
+import { explain, foreignLearner, forCaller, isRefusal } from '#shared/membership/refusals.ts';
+import type { Refusal } from '#shared/membership/refusals.ts';
+import { RosterKeeper } from '#shared/membership/roster.ts';
 import type {
   Finding,
   Greeting,
@@ -24,11 +24,11 @@ import type {
   RosterNote,
   RosterSettings,
   Standing,
-} from '../../shared/membership/roster.ts';
-import type { Clock, Random } from '../../shared/base/clock.ts';
-import { isShortage } from '../../shared/base/disk.ts';
-import { Shortage } from '../../shared/base/shortage.ts';
-import type { Log } from '../../shared/base/log.ts';
+} from '#shared/membership/roster.ts';
+import type { Clock, Random } from '#shared/base/clock.ts';
+import { isShortage } from '#shared/base/disk.ts';
+import { Shortage } from '#shared/base/shortage.ts';
+import type { Log } from '#shared/base/log.ts';
 
 export interface MembershipPorts {
   readonly clock: Clock;

@@ -1,10 +1,10 @@
 /** The Prometheus metrics of an acceptor, fed by its state machine, journal and streams. */
 import { reasonOf } from './core.ts';
-import type { Purpose, RejectReason } from '../../shared/paxos/messages.ts';
-import type { ZoneRisk } from '../../shared/membership/zones.ts';
-import type { Note, Phase } from '../../shared/paxos/notes.ts';
-import { BATCH_BUCKETS } from '../../shared/process/telemetry/metrics.ts';
-import type { ActivityNames, ActivityNow, Metrics } from '../../shared/process/telemetry/metrics.ts';
+import type { Purpose, RejectReason } from '#shared/paxos/messages.ts';
+import type { ZoneRisk } from '#shared/membership/zones.ts';
+import type { Note, Phase } from '#shared/paxos/notes.ts';
+import { BATCH_BUCKETS } from '#shared/process/telemetry/metrics.ts';
+import type { ActivityNames, ActivityNow, Metrics } from '#shared/process/telemetry/metrics.ts';
 
 const PURPOSES = ['lead', 'decree', 'finish', 'open'] as const satisfies readonly Purpose[];
 const PHASES = ['prepare', 'accept', 'any'] as const satisfies readonly (Phase | 'any')[];

@@ -5,16 +5,16 @@
  * position is synced. Whatever the message depends on was appended before it, so the rule also covers repeated answers,
  * fetched votes and promises.
  */
-import { SynodError, messageOf } from '../../shared/base/errors.ts';
-import { Fifo } from '../../shared/base/fifo.ts';
-import { Inbox, type InboxPorts } from '../../shared/base/inbox.ts';
-import type { Moment } from '../../shared/base/step.ts';
-import type { Journal } from '../../shared/journal/port.ts';
-import type { Acceptor, AcceptorEffect, AcceptorEvent } from '../../shared/paxos/acceptor/acceptor.ts';
-import { valueBytesOf, type Outgoing } from '../../shared/paxos/acceptor/types.ts';
-import type { AcceptorRecord } from '../../shared/paxos/messages.ts';
-import type { Note } from '../../shared/paxos/notes.ts';
-import { encodeRecord } from '../../shared/wire/codec/record.ts';
+import { SynodError, messageOf } from '#shared/base/errors.ts';
+import { Fifo } from '#shared/base/fifo.ts';
+import { Inbox, type InboxPorts } from '#shared/base/inbox.ts';
+import type { Moment } from '#shared/base/step.ts';
+import type { Journal } from '#shared/journal/port.ts';
+import type { Acceptor, AcceptorEffect, AcceptorEvent } from '#shared/paxos/acceptor/acceptor.ts';
+import { valueBytesOf, type Outgoing } from '#shared/paxos/acceptor/types.ts';
+import type { AcceptorRecord } from '#shared/paxos/messages.ts';
+import type { Note } from '#shared/paxos/notes.ts';
+import { encodeRecord } from '#shared/wire/codec/record.ts';
 import { Loads, type LoadLimits } from './loads.ts';
 import type { AcceptorTrace } from './trace.ts';
 

@@ -3,18 +3,18 @@
  * acceptor. All replies released by one sync leave as one frame, with consecutive votes merged into ranges. A reply
  * that does not fit into the send queue is dropped, and the proposer retries.
  */
-import { SynodError } from '../../shared/base/errors.ts';
-import type { Configuration } from '../../shared/membership/configuration.ts';
-import { formatBallot, isFast, ownedBy, sameBallot, type Owner } from '../../shared/paxos/ballot.ts';
-import type { FromAcceptor, ToAcceptor } from '../../shared/paxos/messages.ts';
-import type { Listener, Stream } from '../../shared/wire/calls.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import type { Configuration } from '#shared/membership/configuration.ts';
+import { formatBallot, isFast, ownedBy, sameBallot, type Owner } from '#shared/paxos/ballot.ts';
+import type { FromAcceptor, ToAcceptor } from '#shared/paxos/messages.ts';
+import type { Listener, Stream } from '#shared/wire/calls.ts';
 import {
   decodeSessionRequest,
   encodeFromAcceptor,
   encodeSessionNotice,
   encodeSessionWelcome,
-} from '../../shared/wire/codec/acceptor.ts';
-import type { Header } from '../../shared/wire/codec/header.ts';
+} from '#shared/wire/codec/acceptor.ts';
+import type { Header } from '#shared/wire/codec/header.ts';
 import { MemberStream, type StreamPorts } from './member-stream.ts';
 
 type Link = MemberStream<ReturnType<typeof decodeSessionRequest>, FromAcceptor>;

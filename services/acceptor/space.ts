@@ -4,15 +4,15 @@
  * Each log also has a quota, so that logs that are never trimmed are stopped first, and leave room for other logs and
  * for compaction.
  */
-import type { Clock } from '../../shared/base/clock.ts';
-import { LIMITS, RESERVED_LOG_PREFIX } from '../../shared/base/limits.ts';
-import type { Log } from '../../shared/base/log.ts';
-import { Shortage } from '../../shared/base/shortage.ts';
-import type { Journal } from '../../shared/journal/port.ts';
-import type { LogRecord } from '../../shared/paxos/acceptor/log.ts';
-import type { AcceptorState } from '../../shared/paxos/acceptor/state.ts';
-import type { Space } from '../../shared/paxos/acceptor/types.ts';
-import type { Note } from '../../shared/paxos/notes.ts';
+import type { Clock } from '#shared/base/clock.ts';
+import { LIMITS, RESERVED_LOG_PREFIX } from '#shared/base/limits.ts';
+import type { Log } from '#shared/base/log.ts';
+import { Shortage } from '#shared/base/shortage.ts';
+import type { Journal } from '#shared/journal/port.ts';
+import type { LogRecord } from '#shared/paxos/acceptor/log.ts';
+import type { AcceptorState } from '#shared/paxos/acceptor/state.ts';
+import type { Space } from '#shared/paxos/acceptor/types.ts';
+import type { Note } from '#shared/paxos/notes.ts';
 
 export interface SpaceLimits {
   /** The `journal.bytes.max` setting. */

@@ -2,15 +2,15 @@
  * Records an acceptor's trace: the messages received, the state machine's decisions, and the messages sent after each
  * sync (R3).
  */
-import { Fifo } from '../../shared/base/fifo.ts';
-import type { AcceptorEvent } from '../../shared/paxos/acceptor/acceptor.ts';
-import { BALLOT_ZERO, isFast } from '../../shared/paxos/ballot.ts';
-import type { Note } from '../../shared/paxos/notes.ts';
-import type { TraceMember } from '../../shared/wire/codec/trace.ts';
-import type { Outgoing } from '../../shared/paxos/acceptor/types.ts';
-import { firstValue, recordMessage } from '../../shared/trace/messages.ts';
-import { LEARNERS, proposer, recordNote } from '../../shared/trace/role-trace.ts';
-import type { TraceDraft, Tracer } from '../../shared/trace/tracer.ts';
+import { Fifo } from '#shared/base/fifo.ts';
+import type { AcceptorEvent } from '#shared/paxos/acceptor/acceptor.ts';
+import { BALLOT_ZERO, isFast } from '#shared/paxos/ballot.ts';
+import type { Note } from '#shared/paxos/notes.ts';
+import type { TraceMember } from '#shared/wire/codec/trace.ts';
+import type { Outgoing } from '#shared/paxos/acceptor/types.ts';
+import { firstValue, recordMessage } from '#shared/trace/messages.ts';
+import { LEARNERS, proposer, recordNote } from '#shared/trace/role-trace.ts';
+import type { TraceDraft, Tracer } from '#shared/trace/tracer.ts';
 
 /** Maximum size of `#askers`. It can be small, because a reply follows soon after its request. */
 const ASKERS_MAX = 256;

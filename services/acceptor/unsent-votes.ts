@@ -2,11 +2,11 @@
  * The durable votes that have not been sent to one learner yet. Waking the learner with a message costs more than all
  * other work for a vote, so votes are batched unless a client is waiting for them at that learner.
  */
-import { Batch } from '../../shared/base/batch.ts';
-import { LIMITS } from '../../shared/base/limits.ts';
-import { isStoreLog } from '../../shared/machine/stores.ts';
-import { isFast, sameBallot } from '../../shared/paxos/ballot.ts';
-import type { Awaited, Votes } from '../../shared/paxos/messages.ts';
+import { Batch } from '#shared/base/batch.ts';
+import { LIMITS } from '#shared/base/limits.ts';
+import { isStoreLog } from '#shared/machine/stores.ts';
+import { isFast, sameBallot } from '#shared/paxos/ballot.ts';
+import type { Awaited, Votes } from '#shared/paxos/messages.ts';
 
 /** A batch is sent once its values reach this size, because further batching gains nothing. */
 const GATHERED_BYTES_MAX = 256 * 1024;

@@ -1,9 +1,9 @@
 /** The settings of `synod backup`. */
 import * as z from 'zod';
-import { DAY_MS } from '../../shared/base/timing.ts';
-import { DEFAULT_PORT_BASE } from '../../shared/client/local-ports.ts';
-import { commonSettings } from '../../shared/host/settings.ts';
-import { duration, integer, optional, text } from '../../shared/process/config/values.ts';
+import { DAY_MS } from '#shared/base/timing.ts';
+import { DEFAULT_PORT_BASE } from '#shared/client/local-ports.ts';
+import { commonSettings } from '#shared/host/settings.ts';
+import { duration, integer, optional, text } from '#shared/process/config/values.ts';
 import { IDLE_MS } from './follower.ts';
 
 const file = (describe: string) => optional(text({ describe, form: 'FILE' }));

@@ -4,21 +4,21 @@
  * is not a member, so the cluster never waits for it. Each segment is a restore point for the whole cluster, so none is
  * written while a group that has a store is unreachable.
  */
-import type { Clock } from '../../shared/base/clock.ts';
-import { SynodError } from '../../shared/base/errors.ts';
-import { isProbeLog } from '../../shared/base/limits.ts';
-import type { Log } from '../../shared/base/log.ts';
-import { sleep } from '../../shared/base/retry.ts';
-import { readCatalog, segmentName, snapshotName } from '../../shared/backup/catalog.ts';
-import type { Catalog } from '../../shared/backup/catalog.ts';
-import { isFull, isLost, writeFile } from '../../shared/backup/file.ts';
-import type { Frame } from '../../shared/backup/file.ts';
-import { LABEL, readLabel } from '../../shared/backup/label.ts';
-import type { Target } from '../../shared/backup/target.ts';
-import { MACHINE_LOG_PREFIX } from '../../shared/machine/machines.ts';
-import type { Placement } from '../../shared/membership/groups.ts';
-import { newId } from '../../shared/process/clock.ts';
-import { COPY_LAYOUT } from '../../shared/replica/copies.ts';
+import type { Clock } from '#shared/base/clock.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import { isProbeLog } from '#shared/base/limits.ts';
+import type { Log } from '#shared/base/log.ts';
+import { sleep } from '#shared/base/retry.ts';
+import { readCatalog, segmentName, snapshotName } from '#shared/backup/catalog.ts';
+import type { Catalog } from '#shared/backup/catalog.ts';
+import { isFull, isLost, writeFile } from '#shared/backup/file.ts';
+import type { Frame } from '#shared/backup/file.ts';
+import { LABEL, readLabel } from '#shared/backup/label.ts';
+import type { Target } from '#shared/backup/target.ts';
+import { MACHINE_LOG_PREFIX } from '#shared/machine/machines.ts';
+import type { Placement } from '#shared/membership/groups.ts';
+import { newId } from '#shared/process/clock.ts';
+import { COPY_LAYOUT } from '#shared/replica/copies.ts';
 import { GroupedSource, Uncovered } from './groups.ts';
 import { copyFrames } from './learner.ts';
 import type { Learner, Listing, Source } from './learner.ts';

@@ -3,14 +3,14 @@
  * the logs that all learners have, and its own group's stores. Each other store comes from the first learner of its
  * group that responds.
  */
-import { SynodError } from '../../shared/base/errors.ts';
-import { storeLog, storeNumber } from '../../shared/kv/log.ts';
-import { STORES_LOG } from '../../shared/machine/machines.ts';
-import { DEFAULT_STORE, isStoreLog } from '../../shared/machine/stores.ts';
-import type { StoresList } from '../../shared/machine/stores.ts';
-import { DEFAULT_GROUP, groupsOf, isDefaultPlacement } from '../../shared/membership/groups.ts';
-import type { Placement } from '../../shared/membership/groups.ts';
-import type { Copy } from '../../shared/replica/parts.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import { storeLog, storeNumber } from '#shared/kv/log.ts';
+import { STORES_LOG } from '#shared/machine/machines.ts';
+import { DEFAULT_STORE, isStoreLog } from '#shared/machine/stores.ts';
+import type { StoresList } from '#shared/machine/stores.ts';
+import { DEFAULT_GROUP, groupsOf, isDefaultPlacement } from '#shared/membership/groups.ts';
+import type { Placement } from '#shared/membership/groups.ts';
+import type { Copy } from '#shared/replica/parts.ts';
 import type { Learner, Listing, Question, Source } from './learner.ts';
 
 type Open = () => Learner;

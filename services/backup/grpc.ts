@@ -1,20 +1,20 @@
 /** The backup's gRPC client for one learner. It connects in the same way as synodctl. */
-import { SynodError } from '../../shared/base/errors.ts';
-import { RESERVED_LOG_PREFIX } from '../../shared/base/limits.ts';
-import { DEFAULT_TIMING } from '../../shared/base/timing.ts';
-import { clientHeader } from '../../shared/client/client.ts';
-import { errorReader, messagesOf } from '../../shared/client/errors.ts';
-import type { TlsFiles } from '../../shared/client/index.ts';
-import { securedBy } from '../../shared/client/tls.ts';
-import { decodeJson, encodeJson } from '../../shared/machine/json.ts';
-import type { StoresList } from '../../shared/machine/stores.ts';
-import { groupOf } from '../../shared/membership/groups.ts';
-import type { Copy, CopyPart } from '../../shared/replica/parts.ts';
-import { connect } from '../../shared/rpc/connection.ts';
-import type { Connection } from '../../shared/rpc/connection.ts';
-import type { LearnerLog } from '../../shared/wire/gen/synod/v1/learner.ts';
-import { LearnerServiceService as service } from '../../shared/wire/gen/synod/v1/learner_service.ts';
-import type { CatchUpResponse } from '../../shared/wire/gen/synod/v1/learner_service.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import { RESERVED_LOG_PREFIX } from '#shared/base/limits.ts';
+import { DEFAULT_TIMING } from '#shared/base/timing.ts';
+import { clientHeader } from '#shared/client/client.ts';
+import { errorReader, messagesOf } from '#shared/client/errors.ts';
+import type { TlsFiles } from '#shared/client/index.ts';
+import { securedBy } from '#shared/client/tls.ts';
+import { decodeJson, encodeJson } from '#shared/machine/json.ts';
+import type { StoresList } from '#shared/machine/stores.ts';
+import { groupOf } from '#shared/membership/groups.ts';
+import type { Copy, CopyPart } from '#shared/replica/parts.ts';
+import { connect } from '#shared/rpc/connection.ts';
+import type { Connection } from '#shared/rpc/connection.ts';
+import type { LearnerLog } from '#shared/wire/gen/synod/v1/learner.ts';
+import { LearnerServiceService as service } from '#shared/wire/gen/synod/v1/learner_service.ts';
+import type { CatchUpResponse } from '#shared/wire/gen/synod/v1/learner_service.ts';
 import type { Learner, Listing, Question } from './learner.ts';
 
 const CALL = { timeoutMs: DEFAULT_TIMING.callMs };

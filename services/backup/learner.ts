@@ -1,13 +1,13 @@
 /** The interface through which the backup reads from learners. All failures are SynodErrors. */
 import { createHash } from 'node:crypto';
-import { SynodError } from '../../shared/base/errors.ts';
-import type { Frame } from '../../shared/backup/file.ts';
-import type { StoresList } from '../../shared/machine/stores.ts';
-import type { Placement } from '../../shared/membership/groups.ts';
-import { Parts, readChosen } from '../../shared/replica/parts.ts';
-import type { Copy } from '../../shared/replica/parts.ts';
-import type { CatchUpHeader, LearnerLog } from '../../shared/wire/gen/synod/v1/learner.ts';
-import type { CatchUpRequest } from '../../shared/wire/gen/synod/v1/learner_service.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import type { Frame } from '#shared/backup/file.ts';
+import type { StoresList } from '#shared/machine/stores.ts';
+import type { Placement } from '#shared/membership/groups.ts';
+import { Parts, readChosen } from '#shared/replica/parts.ts';
+import type { Copy } from '#shared/replica/parts.ts';
+import type { CatchUpHeader, LearnerLog } from '#shared/wire/gen/synod/v1/learner.ts';
+import type { CatchUpRequest } from '#shared/wire/gen/synod/v1/learner_service.ts';
 
 export type Question = Omit<CatchUpRequest, 'header'>;
 

@@ -1,13 +1,13 @@
 /** The backup as a program: `synod backup --help`. */
-import { SynodError } from '../../shared/base/errors.ts';
-import { openTarget } from '../../shared/backup/target.ts';
-import { configure, runMain } from '../../shared/host/main.ts';
-import { locateCluster } from '../../shared/ops/locate.ts';
-import { UsageError } from '../../shared/base/usage.ts';
-import { realClock } from '../../shared/process/clock.ts';
-import { Lifecycle } from '../../shared/process/lifecycle.ts';
-import { createLogger } from '../../shared/process/telemetry/logger.ts';
-import { listens } from '../../shared/rpc/listens.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import { openTarget } from '#shared/backup/target.ts';
+import { configure, runMain } from '#shared/host/main.ts';
+import { locateCluster } from '#shared/ops/locate.ts';
+import { UsageError } from '#shared/base/usage.ts';
+import { realClock } from '#shared/process/clock.ts';
+import { Lifecycle } from '#shared/process/lifecycle.ts';
+import { createLogger } from '#shared/process/telemetry/logger.ts';
+import { listens } from '#shared/rpc/listens.ts';
 import { backupSettings } from './config.ts';
 import { Follower } from './follower.ts';
 import { GrpcLearner } from './grpc.ts';

@@ -2,13 +2,13 @@
  * Reports the backup's restorable range and its errors to the learners, which show them in `synodctl status` and their
  * metrics.
  */
-import type { Clock } from '../../shared/base/clock.ts';
-import { messageOf, SynodError } from '../../shared/base/errors.ts';
-import type { Log } from '../../shared/base/log.ts';
-import { sleep } from '../../shared/base/retry.ts';
-import { AWAY_MS, spansOf } from '../../shared/backup/catalog.ts';
-import { isLost } from '../../shared/backup/file.ts';
-import type { BackupReport, RestorableSpan } from '../../shared/wire/gen/synod/v1/learner.ts';
+import type { Clock } from '#shared/base/clock.ts';
+import { messageOf, SynodError } from '#shared/base/errors.ts';
+import type { Log } from '#shared/base/log.ts';
+import { sleep } from '#shared/base/retry.ts';
+import { AWAY_MS, spansOf } from '#shared/backup/catalog.ts';
+import { isLost } from '#shared/backup/file.ts';
+import type { BackupReport, RestorableSpan } from '#shared/wire/gen/synod/v1/learner.ts';
 import type { Follower } from './follower.ts';
 
 export interface ReporterPorts {

@@ -2,14 +2,14 @@
  * Works out where a starting follower continues. The backup itself is its only state, so a crash needs no special
  * recovery.
  */
-import { SynodError } from '../../shared/base/errors.ts';
-import { pointsOf, readCatalog } from '../../shared/backup/catalog.ts';
-import type { Catalog, Chain, Segment } from '../../shared/backup/catalog.ts';
-import { isFull, isLost, readIndex, unlessLost } from '../../shared/backup/file.ts';
-import type { ByLog } from '../../shared/backup/file.ts';
-import { readLabel, writeLabel } from '../../shared/backup/label.ts';
-import type { Label } from '../../shared/backup/label.ts';
-import type { Target } from '../../shared/backup/target.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import { pointsOf, readCatalog } from '#shared/backup/catalog.ts';
+import type { Catalog, Chain, Segment } from '#shared/backup/catalog.ts';
+import { isFull, isLost, readIndex, unlessLost } from '#shared/backup/file.ts';
+import type { ByLog } from '#shared/backup/file.ts';
+import { readLabel, writeLabel } from '#shared/backup/label.ts';
+import type { Label } from '#shared/backup/label.ts';
+import type { Target } from '#shared/backup/target.ts';
 
 /** How far the backup has got. */
 export interface Position {

@@ -1,10 +1,10 @@
 /** Retention: deletes the files that are not needed to restore any point within the `keep` period. */
-import { AWAY_MS, numberOf, readCatalog, snapshotName } from '../../shared/backup/catalog.ts';
-import type { Base, Catalog } from '../../shared/backup/catalog.ts';
-import { isFull, isLost, readFile } from '../../shared/backup/file.ts';
-import { readLabel, writeLabel } from '../../shared/backup/label.ts';
-import { routeIn } from '../../shared/backup/route.ts';
-import type { Target } from '../../shared/backup/target.ts';
+import { AWAY_MS, numberOf, readCatalog, snapshotName } from '#shared/backup/catalog.ts';
+import type { Base, Catalog } from '#shared/backup/catalog.ts';
+import { isFull, isLost, readFile } from '#shared/backup/file.ts';
+import { readLabel, writeLabel } from '#shared/backup/label.ts';
+import { routeIn } from '#shared/backup/route.ts';
+import type { Target } from '#shared/backup/target.ts';
 
 export interface Pruning {
   readonly keepMs: number;

@@ -1,11 +1,11 @@
-import { DEFAULT_TIMING } from '../../shared/base/timing.ts';
-import { clientHeader } from '../../shared/client/client.ts';
-import type { TlsFiles } from '../../shared/client/index.ts';
-import { decodeJson, encodeJson } from '../../shared/machine/json.ts';
-import type { ClusterFacts } from '../../shared/machine/cluster-facts.ts';
-import { ask } from '../../shared/ops/reach.ts';
-import type { BackupReport } from '../../shared/wire/gen/synod/v1/learner.ts';
-import { LearnerServiceService } from '../../shared/wire/gen/synod/v1/learner_service.ts';
+import { DEFAULT_TIMING } from '#shared/base/timing.ts';
+import { clientHeader } from '#shared/client/client.ts';
+import type { TlsFiles } from '#shared/client/index.ts';
+import { decodeJson, encodeJson } from '#shared/machine/json.ts';
+import type { ClusterFacts } from '#shared/machine/cluster-facts.ts';
+import { ask } from '#shared/ops/reach.ts';
+import type { BackupReport } from '#shared/wire/gen/synod/v1/learner.ts';
+import { LearnerServiceService } from '#shared/wire/gen/synod/v1/learner_service.ts';
 
 export interface Learners {
   readonly addresses: readonly string[];

@@ -1,15 +1,15 @@
 /** Writes the rows of all logs into one file. */
-import { decodeHead, HEAD_KEY } from '../../shared/kv/head.ts';
-import { KINDS } from '../../shared/replica/keys.ts';
-import { oldRevisionIn } from '../../shared/replica/upgrade/old-store.ts';
-import { bytesEqual } from '../../shared/base/batch.ts';
-import { snapshotName } from '../../shared/backup/catalog.ts';
-import { writeFile } from '../../shared/backup/file.ts';
-import type { Frame } from '../../shared/backup/file.ts';
-import type { Target } from '../../shared/backup/target.ts';
-import { isStoreLog } from '../../shared/machine/stores.ts';
-import { COPY_LAYOUT } from '../../shared/replica/copies.ts';
-import { SynodError } from '../../shared/base/errors.ts';
+import { decodeHead, HEAD_KEY } from '#shared/kv/head.ts';
+import { KINDS } from '#shared/replica/keys.ts';
+import { oldRevisionIn } from '#shared/replica/upgrade/old-store.ts';
+import { bytesEqual } from '#shared/base/batch.ts';
+import { snapshotName } from '#shared/backup/catalog.ts';
+import { writeFile } from '#shared/backup/file.ts';
+import type { Frame } from '#shared/backup/file.ts';
+import type { Target } from '#shared/backup/target.ts';
+import { isStoreLog } from '#shared/machine/stores.ts';
+import { COPY_LAYOUT } from '#shared/replica/copies.ts';
+import { SynodError } from '#shared/base/errors.ts';
 import { copyFrames } from './learner.ts';
 import type { Source } from './learner.ts';
 

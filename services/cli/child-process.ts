@@ -6,7 +6,7 @@
 import { fork } from 'node:child_process';
 import { once } from 'node:events';
 import { text } from 'node:stream/consumers';
-import { SynodError, messageOf } from '../../shared/base/errors.ts';
+import { SynodError, messageOf } from '#shared/base/errors.ts';
 import type { ChildResult, Io } from './io.ts';
 
 /** The first argument of the child process, by which synodctl knows that it is the child. */

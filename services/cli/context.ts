@@ -2,13 +2,13 @@
  * The context of a command that calls a cluster: the members' addresses, the credentials, the time limit and the
  * output.
  */
-import { DEFAULT_TIMING } from '../../shared/base/timing.ts';
-import { connect } from '../../shared/client/index.ts';
-import type { SynodClient } from '../../shared/client/index.ts';
-import type { SecretOptions } from '../../shared/ops/credential.ts';
-import type { RoleName } from '../../shared/ops/endpoints.ts';
-import { locateCluster } from '../../shared/ops/locate.ts';
-import type { Reach } from '../../shared/ops/reach.ts';
+import { DEFAULT_TIMING } from '#shared/base/timing.ts';
+import { connect } from '#shared/client/index.ts';
+import type { SynodClient } from '#shared/client/index.ts';
+import type { SecretOptions } from '#shared/ops/credential.ts';
+import type { RoleName } from '#shared/ops/endpoints.ts';
+import { locateCluster } from '#shared/ops/locate.ts';
+import type { Reach } from '#shared/ops/reach.ts';
 import { EXIT } from './exit.ts';
 import type { Io } from './io.ts';
 import type { ClusterFlags } from './flags.ts';

@@ -2,11 +2,11 @@
  * R15: a command ends with an exit code that tells whether it may have had an effect, and with one line on standard
  * error if it failed.
  */
-import { SynodError, messageOf } from '../../shared/base/errors.ts';
-import { ClientError } from '../../shared/client/index.ts';
-import { DemoError } from '../../shared/ops/demo/stage.ts';
-import { showLine } from '../../shared/ops/text.ts';
-import { UsageError } from '../../shared/base/usage.ts';
+import { SynodError, messageOf } from '#shared/base/errors.ts';
+import { ClientError } from '#shared/client/index.ts';
+import { DemoError } from '#shared/ops/demo/stage.ts';
+import { showLine } from '#shared/ops/text.ts';
+import { UsageError } from '#shared/base/usage.ts';
 
 /** The exit codes of all commands. Scripts rely on them. */
 export const EXIT = {

@@ -1,7 +1,7 @@
 /** How arguments and flags are declared, and the flags that many commands share. */
 import { Command } from '@commander-js/extra-typings';
 import type { OptionValues } from '@commander-js/extra-typings';
-import { readName } from '../../shared/ops/text.ts';
+import { readName } from '#shared/ops/text.ts';
 import { parseTimeout } from './parse.ts';
 
 type NoFlags = Record<never, never>;

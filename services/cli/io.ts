@@ -1,10 +1,10 @@
 /** A command's access to its process: standard streams, terminal, environment and signals. Tests pass their own. */
 import { createInterface } from 'node:readline/promises';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { SynodError } from '../../shared/base/errors.ts';
-import { storeUrlAt } from '../../shared/client/addresses.ts';
-import { listens } from '../../shared/rpc/listens.ts';
-import type { Surroundings } from '../../shared/ops/endpoints.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import { storeUrlAt } from '#shared/client/addresses.ts';
+import { listens } from '#shared/rpc/listens.ts';
+import type { Surroundings } from '#shared/ops/endpoints.ts';
 import { nothingDone } from './exit.ts';
 
 export interface Io extends Surroundings {

@@ -3,7 +3,7 @@
  * code.
  */
 import { isatty } from 'node:tty';
-import { closeStrayDebugger } from '../../shared/process/lifecycle.ts';
+import { closeStrayDebugger } from '#shared/process/lifecycle.ts';
 import { CHILD_FLAG, asChild, asParent } from './child-process.ts';
 import { EXIT, INTERRUPTED, worseCode } from './exit.ts';
 import { processIo } from './io.ts';

@@ -2,10 +2,10 @@
  * Parses the names of members and of groups on the command line, such as `acceptor-1`, `proposers`, `all` and
  * `clients`.
  */
-import type { FaultPeer } from '../../shared/client/faults.ts';
-import { ROLES } from '../../shared/ops/endpoints.ts';
-import type { Endpoints, Place, RoleName } from '../../shared/ops/endpoints.ts';
-import { UsageError } from '../../shared/base/usage.ts';
+import type { FaultPeer } from '#shared/client/faults.ts';
+import { ROLES } from '#shared/ops/endpoints.ts';
+import type { Endpoints, Place, RoleName } from '#shared/ops/endpoints.ts';
+import { UsageError } from '#shared/base/usage.ts';
 
 /** One member, or all clients. Clients have no address that synodctl could call, so their `place` is undefined. */
 export interface Named {

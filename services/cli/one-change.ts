@@ -2,7 +2,7 @@
  * Handles Ctrl-C for a change that is a single call. The client may first have to connect, log in or open a session,
  * and it must not send the change if Ctrl-C arrives meanwhile.
  */
-import { SynodError } from '../../shared/base/errors.ts';
+import { SynodError } from '#shared/base/errors.ts';
 import { EXIT, INTERRUPTED, nothingDone, PartialError } from './exit.ts';
 import type { Io } from './io.ts';
 

@@ -2,9 +2,9 @@
  * Parsers for the values of flags and arguments. Each throws a UsageError that names the flag and its limits.
  * Unlike commander's own errors, a UsageError is printed as JSON with `--json`.
  */
-import { ageText } from '../../shared/ops/text.ts';
-import { UsageError } from '../../shared/base/usage.ts';
-import { readDuration, readSize, sizeText } from '../../shared/process/config/units.ts';
+import { ageText } from '#shared/ops/text.ts';
+import { UsageError } from '#shared/base/usage.ts';
+import { readDuration, readSize, sizeText } from '#shared/process/config/units.ts';
 import { parseTime } from './time.ts';
 
 type Parser<T> = (given: string) => T;

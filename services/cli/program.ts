@@ -1,7 +1,7 @@
 /** Builds the command line from the declarations in `commands/`, and runs it. */
 import { Command, CommanderError } from '@commander-js/extra-typings';
 import type { CommandUnknownOpts } from '@commander-js/extra-typings';
-import { VERSION } from '../../shared/process/version.ts';
+import { VERSION } from '#shared/process/version.ts';
 import { backupCommands } from './commands/backup.ts';
 import { certCommands } from './commands/cert.ts';
 import { acceptorCommands, configurationCommands } from './commands/change.ts';

@@ -4,17 +4,17 @@
  */
 import { randomBytes } from 'node:crypto';
 import * as z from 'zod';
-import { SynodError, messageOf } from '../../shared/base/errors.ts';
-import { CORE, bodyOf, find } from '../../shared/process/kubernetes.ts';
-import type { Api } from '../../shared/process/kubernetes.ts';
-import { UsageError } from '../../shared/base/usage.ts';
-import { AUTHORITY } from '../../shared/ops/cert/keys.ts';
-import type { Files, Holder } from '../../shared/ops/cert/keys.ts';
-import { addressesOf, parseMembers } from '../../shared/ops/directory/members.ts';
-import { RECORD_FILE, formatRecord, parseRecord } from '../../shared/ops/directory/record.ts';
-import type { ClusterRecord } from '../../shared/ops/directory/record.ts';
-import { OPERATOR, RECORD, RECORD_REMEDY } from '../../shared/ops/directory/site.ts';
-import type { Settings, Site } from '../../shared/ops/directory/site.ts';
+import { SynodError, messageOf } from '#shared/base/errors.ts';
+import { CORE, bodyOf, find } from '#shared/process/kubernetes.ts';
+import type { Api } from '#shared/process/kubernetes.ts';
+import { UsageError } from '#shared/base/usage.ts';
+import { AUTHORITY } from '#shared/ops/cert/keys.ts';
+import type { Files, Holder } from '#shared/ops/cert/keys.ts';
+import { addressesOf, parseMembers } from '#shared/ops/directory/members.ts';
+import { RECORD_FILE, formatRecord, parseRecord } from '#shared/ops/directory/record.ts';
+import type { ClusterRecord } from '#shared/ops/directory/record.ts';
+import { OPERATOR, RECORD, RECORD_REMEDY } from '#shared/ops/directory/site.ts';
+import type { Settings, Site } from '#shared/ops/directory/site.ts';
 
 /**
  * The default name of the record's Secret. If the actual name has a prefix or a suffix, all other names get them too.

@@ -1,7 +1,7 @@
 /** Lays out paragraphs and tables for the width of the terminal (80 columns by default), and colours states. */
 import { styleText } from 'node:util';
 import type { Io } from './io.ts';
-import { columnsOf, showLine } from '../../shared/ops/text.ts';
+import { columnsOf, showLine } from '#shared/ops/text.ts';
 
 const COLORS = { good: 'green', doubtful: 'yellow', bad: 'red' } as const;
 const GAP = '  ';

@@ -1,6 +1,6 @@
 /** Parses a point in time that is given on the command line. */
-import { UsageError } from '../../shared/base/usage.ts';
-import { readDuration } from '../../shared/process/config/units.ts';
+import { UsageError } from '#shared/base/usage.ts';
+import { readDuration } from '#shared/process/config/units.ts';
 
 /**
  * Splits a time into its parts, and leaves their validation to Temporal. A space may precede the offset, as `date`, Go

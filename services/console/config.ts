@@ -1,13 +1,13 @@
 /** Declares the console's settings, and converts them to the options of its server. */
 import { readFileSync } from 'node:fs';
 import * as z from 'zod';
-import { SynodError, messageOf } from '../../shared/base/errors.ts';
-import { decodeFile } from '../../shared/base/text.ts';
-import { CONSOLE_PORT, DEFAULT_PORT_BASE, HOST } from '../../shared/client/local-ports.ts';
-import { commonSettings } from '../../shared/host/settings.ts';
-import { envOf } from '../../shared/process/config/load.ts';
-import { hostPort, integer, optional, setting, text, yesNo } from '../../shared/process/config/values.ts';
-import type { Configured } from '../../shared/host/main.ts';
+import { SynodError, messageOf } from '#shared/base/errors.ts';
+import { decodeFile } from '#shared/base/text.ts';
+import { CONSOLE_PORT, DEFAULT_PORT_BASE, HOST } from '#shared/client/local-ports.ts';
+import { commonSettings } from '#shared/host/settings.ts';
+import { envOf } from '#shared/process/config/load.ts';
+import { hostPort, integer, optional, setting, text, yesNo } from '#shared/process/config/values.ts';
+import type { Configured } from '#shared/host/main.ts';
 import { RIGHTS } from './api/protocol.ts';
 import type { ConsoleOptions } from './server/console.ts';
 import type { ConsoleContext } from './server/route.ts';

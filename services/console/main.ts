@@ -1,11 +1,11 @@
 /** The entry point of `synod console`. */
 import { spawn } from 'node:child_process';
-import { packageFile } from '../../shared/process/package-files.ts';
-import { messageOf } from '../../shared/base/errors.ts';
-import { Lifecycle } from '../../shared/process/lifecycle.ts';
-import { configure, runMain } from '../../shared/host/main.ts';
-import { createLogger } from '../../shared/process/telemetry/logger.ts';
-import { standardOutput } from '../../shared/process/telemetry/output.ts';
+import { packageFile } from '#shared/process/package-files.ts';
+import { messageOf } from '#shared/base/errors.ts';
+import { Lifecycle } from '#shared/process/lifecycle.ts';
+import { configure, runMain } from '#shared/host/main.ts';
+import { createLogger } from '#shared/process/telemetry/logger.ts';
+import { standardOutput } from '#shared/process/telemetry/output.ts';
 import { consoleSettings, buildOptions } from './config.ts';
 import { startConsole } from './server/console.ts';
 import { connectSupervisor } from './supervisor.ts';

@@ -3,8 +3,8 @@
  * console runs as a separate process so that its bugs cannot take the cluster down. It therefore has to ask the
  * members' parent to pause, kill or restart them.
  */
-import { SynodError } from '../../shared/base/errors.ts';
-import type { Code, Outcome } from '../../shared/base/errors.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import type { Code, Outcome } from '#shared/base/errors.ts';
 import type { Role } from './api/protocol.ts';
 import type { Processes } from './server/route.ts';
 

@@ -5,21 +5,21 @@
  * To save bandwidth, only one acceptor (the source) sends values with its votes. The learner's id selects it, so that
  * learners spread over the acceptors.
  */
-import { rosterOf } from '../../shared/membership/configuration.ts';
-import { remember, sameDisks, sameStart } from '../../shared/membership/introduction.ts';
-import { foreignLearner } from '../../shared/membership/refusals.ts';
-import type { Disks, Remembered } from '../../shared/membership/introduction.ts';
-import { findMember } from '../../shared/membership/member-list.ts';
-import type { ClusterMembers } from '../../shared/membership/member-list.ts';
-import { PROBE, PROBE_ID } from '../../shared/paxos/messages.ts';
-import type { Tip, ToLearner } from '../../shared/paxos/messages.ts';
-import { bitCount } from '../../shared/paxos/quorum/quorum.ts';
-import type { QuorumSystem } from '../../shared/paxos/quorum/quorum.ts';
-import type { Clock } from '../../shared/base/clock.ts';
-import type { Log } from '../../shared/base/log.ts';
-import type { Replica } from '../../shared/replica/replica.ts';
-import type { FollowFrame, FollowHello, FromLearner } from '../../shared/wire/codec/learner.ts';
-import type { Welcome } from '../../shared/wire/codec/introduction.ts';
+import { rosterOf } from '#shared/membership/configuration.ts';
+import { remember, sameDisks, sameStart } from '#shared/membership/introduction.ts';
+import { foreignLearner } from '#shared/membership/refusals.ts';
+import type { Disks, Remembered } from '#shared/membership/introduction.ts';
+import { findMember } from '#shared/membership/member-list.ts';
+import type { ClusterMembers } from '#shared/membership/member-list.ts';
+import { PROBE, PROBE_ID } from '#shared/paxos/messages.ts';
+import type { Tip, ToLearner } from '#shared/paxos/messages.ts';
+import { bitCount } from '#shared/paxos/quorum/quorum.ts';
+import type { QuorumSystem } from '#shared/paxos/quorum/quorum.ts';
+import type { Clock } from '#shared/base/clock.ts';
+import type { Log } from '#shared/base/log.ts';
+import type { Replica } from '#shared/replica/replica.ts';
+import type { FollowFrame, FollowHello, FromLearner } from '#shared/wire/codec/learner.ts';
+import type { Welcome } from '#shared/wire/codec/introduction.ts';
 
 export interface AcceptorsPorts {
   /** This learner's id. */

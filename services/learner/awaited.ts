@@ -3,7 +3,7 @@
  * Acceptors send the votes of those logs immediately, and batch all others. A log stays on the list for a tick after
  * its last waiter leaves, so that a steady reader causes no messages.
  */
-import type { Awaited } from '../../shared/paxos/messages.ts';
+import type { Awaited } from '#shared/paxos/messages.ts';
 
 interface Interest {
   waiters: number;

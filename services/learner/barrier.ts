@@ -2,11 +2,11 @@
  * Waits until this learner has applied what a reader must see. A linearizable read first asks a phase-1 quorum of acceptors for the
  * end of the log, then waits until this learner has applied it (R13).
  */
-import { SynodError } from '../../shared/base/errors.ts';
-import { ENDED_TIP } from '../../shared/paxos/messages.ts';
-import type { Clock } from '../../shared/base/clock.ts';
-import { endedError } from '../../shared/replica/damage.ts';
-import type { Replica } from '../../shared/replica/replica.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import { ENDED_TIP } from '#shared/paxos/messages.ts';
+import type { Clock } from '#shared/base/clock.ts';
+import { endedError } from '#shared/replica/damage.ts';
+import type { Replica } from '#shared/replica/replica.ts';
 import type { FollowedLogs } from './followed-logs.ts';
 import type { ReadIndex } from './read-index.ts';
 import type { Waiting } from './waiting.ts';

@@ -2,7 +2,7 @@
  * A cache for the readiness checks and the status, which iterate over all lagging logs and run several times a second.
  * After the loss of a disk there may be 100,000 such logs, and those passes would leave no time to copy them.
  */
-import type { Clock } from '../../shared/base/clock.ts';
+import type { Clock } from '#shared/base/clock.ts';
 
 /** Nothing is cached while fewer logs than this are behind. */
 const MANY_LOGS = 1_000;

@@ -1,8 +1,14 @@
 /** The learner's settings. */
 import * as z from 'zod';
-import { KEEP_MS_MAX } from '../../shared/machine/stores.ts';
-import { GROUP_FORM, GROUP_NAME } from '../../shared/membership/groups.ts';
-import { addressBook, commonSettings, dataDirectorySetting, discoverySettings, quorumFault } from '../../shared/host/settings.ts';
+import { KEEP_MS_MAX } from '#shared/machine/stores.ts';
+import { GROUP_FORM, GROUP_NAME } from '#shared/membership/groups.ts';
+import {
+  addressBook,
+  commonSettings,
+  dataDirectorySetting,
+  discoverySettings,
+  quorumFault,
+} from '#shared/host/settings.ts';
 import {
   choice,
   duration,
@@ -15,9 +21,9 @@ import {
   size,
   text,
   yesNo,
-} from '../../shared/process/config/values.ts';
-import { cipherList } from '../../shared/rpc/tls/ciphers.ts';
-import { STORE_CLIENTS } from '../../shared/rpc/tls/store-certificates.ts';
+} from '#shared/process/config/values.ts';
+import { cipherList } from '#shared/rpc/tls/ciphers.ts';
+import { STORE_CLIENTS } from '#shared/rpc/tls/store-certificates.ts';
 
 const file = (describe: string) => optional(text({ describe, form: 'FILE' }));
 

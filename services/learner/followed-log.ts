@@ -1,9 +1,9 @@
 /**
  * A learner's in-memory state for one log, apart from the log's data. Only `FollowedLogs.transition` changes `state`.
  */
-import type { Fifo } from '../../shared/base/fifo.ts';
-import type { Copy, CopyQuery } from '../../shared/replica/parts.ts';
-import type { ChosenBatch, Stopped } from '../../shared/replica/types.ts';
+import type { Fifo } from '#shared/base/fifo.ts';
+import type { Copy, CopyQuery } from '#shared/replica/parts.ts';
+import type { ChosenBatch, Stopped } from '#shared/replica/types.ts';
 
 export type LogState =
   /** Chosen values are applied as they come. */

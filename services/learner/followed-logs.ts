@@ -1,11 +1,11 @@
 /** The logs that a learner follows, and the one function that moves a log from one state to another. A fault stops only its own log. */
-import { shortened } from '../../shared/base/errors.ts';
-import type { Log } from '../../shared/base/log.ts';
-import { partitionPoint } from '../../shared/base/search.ts';
-import type { Learner } from '../../shared/paxos/learner.ts';
-import { ENDED, stoppedError, supersedes } from '../../shared/replica/damage.ts';
-import type { Replica } from '../../shared/replica/replica.ts';
-import type { Stopped } from '../../shared/replica/types.ts';
+import { shortened } from '#shared/base/errors.ts';
+import type { Log } from '#shared/base/log.ts';
+import { partitionPoint } from '#shared/base/search.ts';
+import type { Learner } from '#shared/paxos/learner.ts';
+import { ENDED, stoppedError, supersedes } from '#shared/replica/damage.ts';
+import type { Replica } from '#shared/replica/replica.ts';
+import type { Stopped } from '#shared/replica/types.ts';
 import { FollowedLog } from './followed-log.ts';
 import type { LogState } from './followed-log.ts';
 

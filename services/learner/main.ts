@@ -1,5 +1,5 @@
 /** The learner as a program: `synod learner --help`. */
-import { runRole } from '../../shared/host/main.ts';
+import { runRole } from '#shared/host/main.ts';
 import { learnerProgram } from './grpc/program.ts';
 
 runRole(learnerProgram);

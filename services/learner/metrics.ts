@@ -1,13 +1,7 @@
 /** The metrics of a learner. Their names begin with `synod_learner_`. */
-import type { Note } from '../../shared/paxos/notes.ts';
-import { BATCH_BUCKETS, LATENCY_BUCKETS } from '../../shared/process/telemetry/metrics.ts';
-import type {
-  ActivityNames,
-  ActivityNow,
-  Counter,
-  Histogram,
-  Metrics,
-} from '../../shared/process/telemetry/metrics.ts';
+import type { Note } from '#shared/paxos/notes.ts';
+import { BATCH_BUCKETS, LATENCY_BUCKETS } from '#shared/process/telemetry/metrics.ts';
+import type { ActivityNames, ActivityNow, Counter, Histogram, Metrics } from '#shared/process/telemetry/metrics.ts';
 
 const READS = { kind: ['local', 'linearizable', 'end', 'sessions'], outcome: ['answered', 'refused', 'late'] } as const;
 const ASKED = { asked: ['acceptors', 'learners', 'finish'] } as const;

@@ -3,15 +3,15 @@
  * at once. It keeps the data, and serves copies of it, until every learner of the new group has all of it on disk. So
  * moving a store cannot lose a value.
  */
-import type { Log } from '../../shared/base/log.ts';
-import { SynodError } from '../../shared/base/errors.ts';
-import { follows, groupsOf, owns } from '../../shared/membership/groups.ts';
-import { groupOfLearner, learnersIn } from '../../shared/membership/member-list.ts';
-import type { ClusterMembers } from '../../shared/membership/member-list.ts';
-import { isStoreLog } from '../../shared/machine/stores.ts';
-import type { Learner } from '../../shared/paxos/learner.ts';
-import type { Replica } from '../../shared/replica/replica.ts';
-import type { Learned } from '../../shared/wire/gen/synod/v1/learner.ts';
+import type { Log } from '#shared/base/log.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import { follows, groupsOf, owns } from '#shared/membership/groups.ts';
+import { groupOfLearner, learnersIn } from '#shared/membership/member-list.ts';
+import type { ClusterMembers } from '#shared/membership/member-list.ts';
+import { isStoreLog } from '#shared/machine/stores.ts';
+import type { Learner } from '#shared/paxos/learner.ts';
+import type { Replica } from '#shared/replica/replica.ts';
+import type { Learned } from '#shared/wire/gen/synod/v1/learner.ts';
 import type { Agreement } from './compare/agreement.ts';
 
 interface Node {

@@ -9,12 +9,12 @@
  * A question first goes only to the quorum that answered the last one. If those are slow, the other acceptors are asked
  * too.
  */
-import { LOCAL_READ_ADVICE, SynodError } from '../../shared/base/errors.ts';
-import { bitCount } from '../../shared/paxos/quorum/quorum.ts';
-import type { QuorumSystem } from '../../shared/paxos/quorum/quorum.ts';
-import { ENDED_TIP } from '../../shared/paxos/messages.ts';
-import type { Tip, TipQuestion } from '../../shared/paxos/messages.ts';
-import type { Clock } from '../../shared/base/clock.ts';
+import { LOCAL_READ_ADVICE, SynodError } from '#shared/base/errors.ts';
+import { bitCount } from '#shared/paxos/quorum/quorum.ts';
+import type { QuorumSystem } from '#shared/paxos/quorum/quorum.ts';
+import { ENDED_TIP } from '#shared/paxos/messages.ts';
+import type { Tip, TipQuestion } from '#shared/paxos/messages.ts';
+import type { Clock } from '#shared/base/clock.ts';
 
 /**
  * Milliseconds between repetitions of a question. An acceptor drops a reply that does not fit into its queue, and a

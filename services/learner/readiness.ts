@@ -1,8 +1,8 @@
 /** A learner's readiness checks. Each returns true, or a message that says what is wrong. */
-import type { Clock } from '../../shared/base/clock.ts';
-import { SynodError } from '../../shared/base/errors.ts';
-import { isProbeLog } from '../../shared/base/limits.ts';
-import type { Timing } from '../../shared/base/timing.ts';
+import type { Clock } from '#shared/base/clock.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import { isProbeLog } from '#shared/base/limits.ts';
+import type { Timing } from '#shared/base/timing.ts';
 import type { LearnerNode } from './node.ts';
 import { cachedWhileBehind } from './cached-while-behind.ts';
 

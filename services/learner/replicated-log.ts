@@ -4,21 +4,21 @@
  * session and sequence number; it need not wait for the proposer's response. A command is resent unchanged until it is
  * chosen, and the log's session table makes it take effect only once (R12).
  */
-import { Backoff } from '../../shared/base/backoff.ts';
-import { joined } from '../../shared/base/bytes.ts';
-import type { Clock, Random } from '../../shared/base/clock.ts';
-import { SESSION_OVER, shortened, SynodError } from '../../shared/base/errors.ts';
-import { Fifo } from '../../shared/base/fifo.ts';
-import { LIMITS } from '../../shared/base/limits.ts';
-import { isTransient } from '../../shared/base/retry.ts';
-import { RoundTrip } from '../../shared/base/timing.ts';
-import type { Timing } from '../../shared/base/timing.ts';
-import { clientIdOf } from '../../shared/machine/client-id.ts';
-import type { Command } from '../../shared/machine/entry.ts';
-import { isStoreLog } from '../../shared/machine/stores.ts';
-import { stoppedError } from '../../shared/replica/damage.ts';
-import type { Replica } from '../../shared/replica/replica.ts';
-import type { CommandResult } from '../../shared/replica/types.ts';
+import { Backoff } from '#shared/base/backoff.ts';
+import { joined } from '#shared/base/bytes.ts';
+import type { Clock, Random } from '#shared/base/clock.ts';
+import { SESSION_OVER, shortened, SynodError } from '#shared/base/errors.ts';
+import { Fifo } from '#shared/base/fifo.ts';
+import { LIMITS } from '#shared/base/limits.ts';
+import { isTransient } from '#shared/base/retry.ts';
+import { RoundTrip } from '#shared/base/timing.ts';
+import type { Timing } from '#shared/base/timing.ts';
+import { clientIdOf } from '#shared/machine/client-id.ts';
+import type { Command } from '#shared/machine/entry.ts';
+import { isStoreLog } from '#shared/machine/stores.ts';
+import { stoppedError } from '#shared/replica/damage.ts';
+import type { Replica } from '#shared/replica/replica.ts';
+import type { CommandResult } from '#shared/replica/types.ts';
 import type { Applier } from './apply/applier.ts';
 import type { Barrier } from './barrier.ts';
 import type { FollowedLogs } from './followed-logs.ts';

@@ -4,10 +4,10 @@
  * have to be backed up. Only the fact that a backup is expected is replicated, so that a missing report is noticed
  * after a restart.
  */
-import type { Clock } from '../../shared/base/clock.ts';
-import { shortened, SynodError } from '../../shared/base/errors.ts';
-import type { ClusterFacts } from '../../shared/machine/cluster-facts.ts';
-import type { BackupReport } from '../../shared/wire/gen/synod/v1/learner.ts';
+import type { Clock } from '#shared/base/clock.ts';
+import { shortened, SynodError } from '#shared/base/errors.ts';
+import type { ClusterFacts } from '#shared/machine/cluster-facts.ts';
+import type { BackupReport } from '#shared/wire/gen/synod/v1/learner.ts';
 
 const SPANS_MAX = 100;
 

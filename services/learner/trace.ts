@@ -1,9 +1,9 @@
 /** The trace of a learner: votes received, slots learned and applied, and slots that are missing. */
-import type { LearnerEffect, LearnerEvent } from '../../shared/paxos/learner-events.ts';
-import { recordMessage } from '../../shared/trace/messages.ts';
-import { PROPOSERS, acceptorAt, recordNote } from '../../shared/trace/role-trace.ts';
-import type { MachineTrace } from '../../shared/trace/role-trace.ts';
-import type { Tracer } from '../../shared/trace/tracer.ts';
+import type { LearnerEffect, LearnerEvent } from '#shared/paxos/learner-events.ts';
+import { recordMessage } from '#shared/trace/messages.ts';
+import { PROPOSERS, acceptorAt, recordNote } from '#shared/trace/role-trace.ts';
+import type { MachineTrace } from '#shared/trace/role-trace.ts';
+import type { Tracer } from '#shared/trace/tracer.ts';
 
 export class LearnerTrace implements MachineTrace<LearnerEvent, LearnerEffect> {
   readonly tracer: Tracer;

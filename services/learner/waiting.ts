@@ -1,5 +1,5 @@
 /** Callers that wait until a log is applied up to a slot: reads, session tables, copies and subscribers. */
-import type { Clock } from '../../shared/base/clock.ts';
+import type { Clock } from '#shared/base/clock.ts';
 
 interface Waiter {
   readonly log: string;

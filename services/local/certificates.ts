@@ -4,14 +4,14 @@
  */
 import { existsSync } from 'node:fs';
 import { join, resolve } from 'node:path';
-import { SynodError } from '../../shared/base/errors.ts';
-import type { TlsFiles } from '../../shared/client/index.ts';
-import { HOST } from '../../shared/client/local-ports.ts';
-import { KeyDirectory } from '../../shared/ops/cert/key-directory.ts';
-import { PEOPLE, holderFor, parsePair } from '../../shared/ops/cert/keys.ts';
-import type { Holder } from '../../shared/ops/cert/keys.ts';
-import { idFormOf, provideCertificates } from '../../shared/ops/cert/provide.ts';
-import { OPERATOR } from '../../shared/ops/directory/site.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import type { TlsFiles } from '#shared/client/index.ts';
+import { HOST } from '#shared/client/local-ports.ts';
+import { KeyDirectory } from '#shared/ops/cert/key-directory.ts';
+import { PEOPLE, holderFor, parsePair } from '#shared/ops/cert/keys.ts';
+import type { Holder } from '#shared/ops/cert/keys.ts';
+import { idFormOf, provideCertificates } from '#shared/ops/cert/provide.ts';
+import { OPERATOR } from '#shared/ops/directory/site.ts';
 import type { Member } from './layout.ts';
 
 /** The ids of the cluster's users, each of which has different permissions. */

@@ -7,9 +7,9 @@ import type { ChildProcess } from 'node:child_process';
 import { closeSync, constants, existsSync, fstatSync, mkdirSync, openSync, readSync, statSync } from 'node:fs';
 import { dirname } from 'node:path';
 import * as z from 'zod';
-import { messageOf } from '../../shared/base/errors.ts';
-import { fullText, spaceIn } from '../../shared/process/disk-error.ts';
-import { EXIT } from '../../shared/process/lifecycle.ts';
+import { messageOf } from '#shared/base/errors.ts';
+import { fullText, spaceIn } from '#shared/process/disk-error.ts';
+import { EXIT } from '#shared/process/lifecycle.ts';
 
 export interface ChildOptions {
   readonly command: string;

@@ -1,10 +1,10 @@
 /** A local cluster with one process for each member, for `npm start`, end-to-end tests and the benchmark. */
 import { existsSync, rmSync } from 'node:fs';
-import { SynodError } from '../../shared/base/errors.ts';
-import type { TlsFiles } from '../../shared/client/index.ts';
-import { LOOKED_AT } from '../../shared/client/local-ports.ts';
-import { flagOf } from '../../shared/process/config/load.ts';
-import { inodeOf, makeDirectory } from '../../shared/process/files.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import type { TlsFiles } from '#shared/client/index.ts';
+import { LOOKED_AT } from '#shared/client/local-ports.ts';
+import { flagOf } from '#shared/process/config/load.ts';
+import { inodeOf, makeDirectory } from '#shared/process/files.ts';
 import { AcceptorFollower, findAcceptors, checkPortBase, isRemoved, NONE_ON_DISK } from './acceptors.ts';
 import { NO_TLS, certify, filesFor, tlsVariables } from './certificates.ts';
 import { claimDirectory, isGone, refuseRunning } from './data-directory.ts';

@@ -3,13 +3,13 @@
  */
 import type { ChildProcess } from 'node:child_process';
 import { join } from 'node:path';
-import { programFile } from '../../shared/process/package-files.ts';
+import { programFile } from '#shared/process/package-files.ts';
 import type { FromConsole, FromSupervisor, FaultedList, Order } from '../console/supervisor.ts';
-import { SynodError, messageOf } from '../../shared/base/errors.ts';
-import { DEFAULT_TIMING } from '../../shared/base/timing.ts';
-import type { TlsFiles } from '../../shared/client/index.ts';
-import { CONSOLE_PORT, HOST } from '../../shared/client/local-ports.ts';
-import { realClock, within } from '../../shared/process/clock.ts';
+import { SynodError, messageOf } from '#shared/base/errors.ts';
+import { DEFAULT_TIMING } from '#shared/base/timing.ts';
+import type { TlsFiles } from '#shared/client/index.ts';
+import { CONSOLE_PORT, HOST } from '#shared/client/local-ports.ts';
+import { realClock, within } from '#shared/process/clock.ts';
 import { tlsVariables } from './certificates.ts';
 import { startChild } from './child.ts';
 import type { Child, End } from './child.ts';

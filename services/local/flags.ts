@@ -3,9 +3,9 @@
  * settings.
  */
 import type { z } from 'zod';
-import { flagOf, loadConfig } from '../../shared/process/config/load.ts';
-import { integer } from '../../shared/process/config/values.ts';
-import type { Meta } from '../../shared/process/config/values.ts';
+import { flagOf, loadConfig } from '#shared/process/config/load.ts';
+import { integer } from '#shared/process/config/values.ts';
+import type { Meta } from '#shared/process/config/values.ts';
 
 /** The only environment variables that these scripts read. Others, such as SYNOD_ACCEPTORS, are meant for the roles. */
 const VARIABLES = ['SYNOD_PORT_BASE', 'SYNOD_QUORUM'];

@@ -4,11 +4,11 @@
  * start`) or runs inside this process (`embedded/member.ts`).
  */
 import { resolve } from 'node:path';
-import { messageOf, SynodError } from '../../shared/base/errors.ts';
-import type { TlsFiles } from '../../shared/client/index.ts';
-import { announce } from '../../shared/client/local-clusters.ts';
-import { initialise } from '../../shared/ops/init.ts';
-import type { ClusterRecord } from '../../shared/ops/directory/record.ts';
+import { messageOf, SynodError } from '#shared/base/errors.ts';
+import type { TlsFiles } from '#shared/client/index.ts';
+import { announce } from '#shared/client/local-clusters.ts';
+import { initialise } from '#shared/ops/init.ts';
+import type { ClusterRecord } from '#shared/ops/directory/record.ts';
 import { idsUpTo, MAJORITY, memberOf, ROLES } from './layout.ts';
 import type { Member, Role, Shape } from './layout.ts';
 import { decidersOf, waitReady } from './ready.ts';

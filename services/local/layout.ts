@@ -2,20 +2,13 @@
 import { createServer } from 'node:net';
 import type { Server } from 'node:net';
 import { join } from 'node:path';
-import {
-  DEFAULT_PORT_BASE,
-  ETCD_PORT,
-  FIRST_PORT,
-  HOST,
-  ROLES,
-  USUAL_ETCD_PORTS,
-} from '../../shared/client/local-ports.ts';
-import type { RoleName } from '../../shared/client/local-ports.ts';
-import { SynodError } from '../../shared/base/errors.ts';
-import { portAbove } from '../../shared/rpc/loopback.ts';
-import { MEMBERS_PORT } from '../../shared/rpc/tls/membership.ts';
+import { DEFAULT_PORT_BASE, ETCD_PORT, FIRST_PORT, HOST, ROLES, USUAL_ETCD_PORTS } from '#shared/client/local-ports.ts';
+import type { RoleName } from '#shared/client/local-ports.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import { portAbove } from '#shared/rpc/loopback.ts';
+import { MEMBERS_PORT } from '#shared/rpc/tls/membership.ts';
 
-export { DEFAULT_PORT_BASE, ROLES } from '../../shared/client/local-ports.ts';
+export { DEFAULT_PORT_BASE, ROLES } from '#shared/client/local-ports.ts';
 export type Role = RoleName;
 
 export interface Shape {

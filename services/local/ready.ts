@@ -1,10 +1,10 @@
 /** Decides whether enough members of a local cluster are ready to serve proposals, and waits until they are. */
 import { dirname } from 'node:path';
-import { SynodError } from '../../shared/base/errors.ts';
-import { hasBothQuorums } from '../../shared/membership/configuration.ts';
-import { codeInCheck, isRefusal, standbyKind } from '../../shared/membership/refusals.ts';
-import type { QuorumSystem } from '../../shared/paxos/quorum/quorum.ts';
-import { quorumSystem } from '../../shared/paxos/quorum/setting.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import { hasBothQuorums } from '#shared/membership/configuration.ts';
+import { codeInCheck, isRefusal, standbyKind } from '#shared/membership/refusals.ts';
+import type { QuorumSystem } from '#shared/paxos/quorum/quorum.ts';
+import { quorumSystem } from '#shared/paxos/quorum/setting.ts';
 import { ROLES } from './layout.ts';
 import type { Member, Role } from './layout.ts';
 

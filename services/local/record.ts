@@ -1,11 +1,11 @@
 /** Reads and writes the cluster record (init.json) in the data directory of `npm start` or of an embedded cluster. */
 import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { SynodError } from '../../shared/base/errors.ts';
-import { RECORD_FILE, formatRecord, readRecord } from '../../shared/ops/directory/record.ts';
-import type { ClusterRecord } from '../../shared/ops/directory/record.ts';
-import { readOldRecord, removeOldRecords } from '../../shared/ops/directory/upgrade/old-records.ts';
-import { holdsData, replaceFile, requireComplete } from '../../shared/process/files.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import { RECORD_FILE, formatRecord, readRecord } from '#shared/ops/directory/record.ts';
+import type { ClusterRecord } from '#shared/ops/directory/record.ts';
+import { readOldRecord, removeOldRecords } from '#shared/ops/directory/upgrade/old-records.ts';
+import { holdsData, replaceFile, requireComplete } from '#shared/process/files.ts';
 import { MAJORITY } from './layout.ts';
 
 export type LocalRecord = ClusterRecord & Required<Pick<ClusterRecord, 'local' | 'quorum'>>;

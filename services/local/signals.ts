@@ -4,9 +4,9 @@
  */
 import { isatty } from 'node:tty';
 import { inspect } from 'node:util';
-import { DEFAULT_TIMING } from '../../shared/base/timing.ts';
-import { closeStrayDebugger } from '../../shared/process/lifecycle.ts';
-import { standardError } from '../../shared/process/telemetry/output.ts';
+import { DEFAULT_TIMING } from '#shared/base/timing.ts';
+import { closeStrayDebugger } from '#shared/process/lifecycle.ts';
+import { standardError } from '#shared/process/telemetry/output.ts';
 
 /** If the parent process exits within this time after a SIGHUP, the SIGHUP is assumed to be the cause. Milliseconds. */
 const HANG_UP_MS = 10_000;

@@ -1,9 +1,9 @@
 /** The settings of `synod node` itself. Each member's settings are in that member's directory. */
 import { basename, resolve } from 'node:path';
 import * as z from 'zod';
-import { MEMORY_BYTES_MIN } from '../../shared/host/settings.ts';
-import type { RoleProgram } from '../../shared/host/main.ts';
-import { optional, setting, size, text } from '../../shared/process/config/values.ts';
+import { MEMORY_BYTES_MIN } from '#shared/host/settings.ts';
+import type { RoleProgram } from '#shared/host/main.ts';
+import { optional, setting, size, text } from '#shared/process/config/values.ts';
 
 /** A member's directory, as `synodctl init` makes it. */
 export interface MemberDirectory {

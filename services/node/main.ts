@@ -1,6 +1,6 @@
 /** Runs all members of one machine in one process: `synod node --help`. */
-import { configure, runRoles } from '../../shared/host/main.ts';
-import { defaultMemoryBytes } from '../../shared/process/heap.ts';
+import { configure, runRoles } from '#shared/host/main.ts';
+import { defaultMemoryBytes } from '#shared/process/heap.ts';
 import { nodeSettings } from './config.ts';
 import { loadMembers } from './members.ts';
 import { withShares } from './shares.ts';

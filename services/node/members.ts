@@ -2,12 +2,12 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { parseEnv } from 'node:util';
-import { messageOf, SynodError } from '../../shared/base/errors.ts';
-import { decodeFile } from '../../shared/base/text.ts';
-import type { ConfiguredRole, RoleProgram } from '../../shared/host/main.ts';
-import { adviceOnEtcdSetting } from '../../shared/process/config/etcd-settings.ts';
-import { ConfigError, envOf, loadConfig } from '../../shared/process/config/load.ts';
-import type { LoadOptions } from '../../shared/process/config/load.ts';
+import { messageOf, SynodError } from '#shared/base/errors.ts';
+import { decodeFile } from '#shared/base/text.ts';
+import type { ConfiguredRole, RoleProgram } from '#shared/host/main.ts';
+import { adviceOnEtcdSetting } from '#shared/process/config/etcd-settings.ts';
+import { ConfigError, envOf, loadConfig } from '#shared/process/config/load.ts';
+import type { LoadOptions } from '#shared/process/config/load.ts';
 import { acceptorProgram } from '../acceptor/grpc/program.ts';
 import { learnerProgram } from '../learner/grpc/program.ts';
 import { proposerProgram } from '../proposer/grpc/program.ts';
@@ -61,7 +61,13 @@ function configuredIn({ name, path }: MemberDirectory, program: RoleProgram, pre
     ...variablesIn(join(path, 'member.env')),
     ...(existsSync(`${path}.env`) && variablesIn(`${path}.env`)),
   };
-  const options: LoadOptions = { name, summary: program.summary, argv: [], env: { ...presets, ...own }, directory: path };
+  const options: LoadOptions = {
+    name,
+    summary: program.summary,
+    argv: [],
+    env: { ...presets, ...own },
+    directory: path,
+  };
   // The cast is safe: with an empty `argv`, `loadConfig` never returns help text.
   const loaded = loadConfig(program.settings, options) as Omit<ConfiguredRole, 'program'>;
   const unused = Object.keys(own)

@@ -2,12 +2,12 @@
  * Divides the process's memory budget, heap and file descriptors among the members of a node (R14). Each role would
  * otherwise assume that it has them to itself.
  */
-import { SynodError } from '../../shared/base/errors.ts';
-import type { ConfiguredRole } from '../../shared/host/main.ts';
-import { MEMORY_BYTES_MIN } from '../../shared/host/settings.ts';
-import { sizeText } from '../../shared/process/config/units.ts';
-import { heapLimit } from '../../shared/process/heap.ts';
-import { connectionsMaxOf } from '../../shared/rpc/descriptors.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import type { ConfiguredRole } from '#shared/host/main.ts';
+import { MEMORY_BYTES_MIN } from '#shared/host/settings.ts';
+import { sizeText } from '#shared/process/config/units.ts';
+import { heapLimit } from '#shared/process/heap.ts';
+import { connectionsMaxOf } from '#shared/rpc/descriptors.ts';
 import { logsMaxOf } from '../acceptor/config.ts';
 import type { AcceptorConfig } from '../acceptor/config.ts';
 

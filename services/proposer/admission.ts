@@ -2,15 +2,15 @@
  * The leader's copy of a log's session table (R12). This file also has the other code that must look inside log
  * entries, which the Paxos core treats as opaque bytes.
  */
-import { messageOf } from '../../shared/base/errors.ts';
-import { LIMITS } from '../../shared/base/limits.ts';
-import { decodeEntry } from '../../shared/machine/entry.ts';
-import type { Entry, UnknownEntry } from '../../shared/machine/entry.ts';
-import { reusedIdError } from '../../shared/machine/requests.ts';
-import type { SessionRefusal, Sessions } from '../../shared/machine/sessions.ts';
-import { BrokenLog, checkLog } from '../../shared/paxos/broken-log.ts';
-import type { Refused } from '../../shared/paxos/peers.ts';
-import type { Admission, Verdict } from '../../shared/paxos/proposer/context.ts';
+import { messageOf } from '#shared/base/errors.ts';
+import { LIMITS } from '#shared/base/limits.ts';
+import { decodeEntry } from '#shared/machine/entry.ts';
+import type { Entry, UnknownEntry } from '#shared/machine/entry.ts';
+import { reusedIdError } from '#shared/machine/requests.ts';
+import type { SessionRefusal, Sessions } from '#shared/machine/sessions.ts';
+import { BrokenLog, checkLog } from '#shared/paxos/broken-log.ts';
+import type { Refused } from '#shared/paxos/peers.ts';
+import type { Admission, Verdict } from '#shared/paxos/proposer/context.ts';
 
 const NEW: Verdict = { kind: 'new' };
 

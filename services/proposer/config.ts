@@ -1,10 +1,10 @@
 /** The settings of a proposer. */
 import * as z from 'zod';
-import { LIMITS } from '../../shared/base/limits.ts';
-import { PROPOSER_DEFAULTS } from '../../shared/paxos/proposer/context.ts';
-import { ACCEPTORS_MAX, ACCEPTORS_MIN } from '../../shared/paxos/quorum/quorum.ts';
-import { addressBook, commonSettings, discoverySettings, quorumFault } from '../../shared/host/settings.ts';
-import { choice, duration, integer, isFixed, optional } from '../../shared/process/config/values.ts';
+import { LIMITS } from '#shared/base/limits.ts';
+import { PROPOSER_DEFAULTS } from '#shared/paxos/proposer/context.ts';
+import { ACCEPTORS_MAX, ACCEPTORS_MIN } from '#shared/paxos/quorum/quorum.ts';
+import { addressBook, commonSettings, discoverySettings, quorumFault } from '#shared/host/settings.ts';
+import { choice, duration, integer, isFixed, optional } from '#shared/process/config/values.ts';
 
 const ms = (of: number): string => `${of}ms`;
 

@@ -3,12 +3,12 @@
  * cluster that is short of CPU, overloaded or far apart then gets slower but keeps its leaders. Only messages that
  * arrive are measured, so a dead member does not lengthen any timeout.
  */
-import { RoundTrip } from '../../shared/base/timing.ts';
-import type { Timing } from '../../shared/base/timing.ts';
-import { sameBallot } from '../../shared/paxos/ballot.ts';
-import type { Accept, FromAcceptor, Prepare, ToAcceptor } from '../../shared/paxos/messages.ts';
-import type { PeerMessage } from '../../shared/paxos/peers.ts';
-import type { QuorumSystem } from '../../shared/paxos/quorum/quorum.ts';
+import { RoundTrip } from '#shared/base/timing.ts';
+import type { Timing } from '#shared/base/timing.ts';
+import { sameBallot } from '#shared/paxos/ballot.ts';
+import type { Accept, FromAcceptor, Prepare, ToAcceptor } from '#shared/paxos/messages.ts';
+import type { PeerMessage } from '#shared/paxos/peers.ts';
+import type { QuorumSystem } from '#shared/paxos/quorum/quorum.ts';
 
 /** The milliseconds that are added to the configured timeouts for replies (`roundMs`) and heartbeats (`silenceMs`). */
 export interface Slack {

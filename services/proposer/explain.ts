@@ -2,12 +2,12 @@
  * Turns the Paxos core's causes and notes into text: the error messages of refused proposals, and the lines of the
  * process log.
  */
-import { LIMITS, RESERVED_LOG_PREFIX } from '../../shared/base/limits.ts';
-import type { Log } from '../../shared/base/log.ts';
-import { formatBallot } from '../../shared/paxos/ballot.ts';
-import type { Note } from '../../shared/paxos/notes.ts';
-import type { Refused } from '../../shared/paxos/peers.ts';
-import type { Cause, Wait } from '../../shared/paxos/proposer/causes.ts';
+import { LIMITS, RESERVED_LOG_PREFIX } from '#shared/base/limits.ts';
+import type { Log } from '#shared/base/log.ts';
+import { formatBallot } from '#shared/paxos/ballot.ts';
+import type { Note } from '#shared/paxos/notes.ts';
+import type { Refused } from '#shared/paxos/peers.ts';
+import type { Cause, Wait } from '#shared/paxos/proposer/causes.ts';
 
 const WAITS: Readonly<Record<Wait, string>> = {
   'decree-quorum': 'no quorum of acceptors answered, or other proposers kept asking with higher ballots',

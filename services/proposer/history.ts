@@ -3,22 +3,22 @@
  * Every proposal is added, so adding must be cheap: the entries of a proposal share one stored object, only a decree's
  * entry is decoded at that time, and ids are decoded when the history is read.
  */
-import { bytesEqual } from '../../shared/base/batch.ts';
-import { ENTRY_ID_BYTES, readEntryId } from '../../shared/machine/entry.ts';
-import type { EntryId } from '../../shared/machine/entry.ts';
-import type { Ballot } from '../../shared/paxos/ballot.ts';
-import { eachRange } from '../../shared/paxos/peers.ts';
-import type { Answer } from '../../shared/paxos/peers.ts';
-import type { Proposal } from '../../shared/paxos/proposer/context.ts';
-import { PROTOCOLS } from '../../shared/wire/codec/client.ts';
-import { bytesOf, ID_BYTES, NOTHING, writeBallot } from '../../shared/wire/codec/fields.ts';
-import { PROPOSAL_ENDS } from '../../shared/wire/codec/history.ts';
-import type { HistoryQuery, ProposalEnd } from '../../shared/wire/codec/history.ts';
-import { OUTCOMES } from '../../shared/wire/codec/peers.ts';
-import type { ProposalCount, ProposalRecord } from '../../shared/wire/gen/synod/v1/history.ts';
-import type { HistoryResponse } from '../../shared/wire/gen/synod/v1/proposer_service.ts';
-import { EntryKind } from '../../shared/wire/gen/synod/v1/values.ts';
-import { codeNumber } from '../../shared/wire/status.ts';
+import { bytesEqual } from '#shared/base/batch.ts';
+import { ENTRY_ID_BYTES, readEntryId } from '#shared/machine/entry.ts';
+import type { EntryId } from '#shared/machine/entry.ts';
+import type { Ballot } from '#shared/paxos/ballot.ts';
+import { eachRange } from '#shared/paxos/peers.ts';
+import type { Answer } from '#shared/paxos/peers.ts';
+import type { Proposal } from '#shared/paxos/proposer/context.ts';
+import { PROTOCOLS } from '#shared/wire/codec/client.ts';
+import { bytesOf, ID_BYTES, NOTHING, writeBallot } from '#shared/wire/codec/fields.ts';
+import { PROPOSAL_ENDS } from '#shared/wire/codec/history.ts';
+import type { HistoryQuery, ProposalEnd } from '#shared/wire/codec/history.ts';
+import { OUTCOMES } from '#shared/wire/codec/peers.ts';
+import type { ProposalCount, ProposalRecord } from '#shared/wire/gen/synod/v1/history.ts';
+import type { HistoryResponse } from '#shared/wire/gen/synod/v1/proposer_service.ts';
+import { EntryKind } from '#shared/wire/gen/synod/v1/values.ts';
+import { codeNumber } from '#shared/wire/status.ts';
 import { decreeIn } from './admission.ts';
 import { noDecree } from './explain.ts';
 

@@ -2,15 +2,15 @@
  * The entry point for proposals: limits how many are pending, passes them through the `Window` to the Paxos core, and
  * routes each answer to its caller.
  */
-import type { Batch } from '../../shared/base/batch.ts';
-import { BusyMap } from '../../shared/base/busy-map.ts';
-import type { Clock } from '../../shared/base/clock.ts';
-import { LIMITS } from '../../shared/base/limits.ts';
-import { isStoreLog } from '../../shared/machine/stores.ts';
-import type { Answer, Progress, Refused } from '../../shared/paxos/peers.ts';
-import type { ProposerEvent } from '../../shared/paxos/proposer/proposer.ts';
-import type { Call } from '../../shared/wire/calls.ts';
-import type { Protocol } from '../../shared/wire/codec/client.ts';
+import type { Batch } from '#shared/base/batch.ts';
+import { BusyMap } from '#shared/base/busy-map.ts';
+import type { Clock } from '#shared/base/clock.ts';
+import { LIMITS } from '#shared/base/limits.ts';
+import { isStoreLog } from '#shared/machine/stores.ts';
+import type { Answer, Progress, Refused } from '#shared/paxos/peers.ts';
+import type { ProposerEvent } from '#shared/paxos/proposer/proposer.ts';
+import type { Call } from '#shared/wire/calls.ts';
+import type { Protocol } from '#shared/wire/codec/client.ts';
 import { Window } from './window.ts';
 import type { Item } from './window.ts';
 

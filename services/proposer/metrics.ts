@@ -1,9 +1,9 @@
 /** The metrics of a proposer: notes of its machine, and proposals by outcome. */
-import type { FastLeft, FastOutcome, Note, Phase, Protocol, QuorumOutcome } from '../../shared/paxos/notes.ts';
-import { BATCH_BUCKETS } from '../../shared/process/telemetry/metrics.ts';
-import type { ActivityNames, ActivityNow, Metrics } from '../../shared/process/telemetry/metrics.ts';
-import type { Protocol as ClientProtocol } from '../../shared/wire/codec/client.ts';
-import type { ProposalEnd } from '../../shared/wire/codec/history.ts';
+import type { FastLeft, FastOutcome, Note, Phase, Protocol, QuorumOutcome } from '#shared/paxos/notes.ts';
+import { BATCH_BUCKETS } from '#shared/process/telemetry/metrics.ts';
+import type { ActivityNames, ActivityNow, Metrics } from '#shared/process/telemetry/metrics.ts';
+import type { Protocol as ClientProtocol } from '#shared/wire/codec/client.ts';
+import type { ProposalEnd } from '#shared/wire/codec/history.ts';
 
 const PHASES = ['prepare', 'accept'] as const satisfies readonly Phase[];
 const PROTOCOLS = ['basic', 'multi', 'fast', 'probe', 'finish'] as const satisfies readonly Protocol[];

@@ -4,25 +4,25 @@
  *
  * All events of one turn of the event loop are handled together, and the resulting messages are sent together.
  */
-import { assertNever } from '../../shared/base/assert.ts';
-import { LIMITS } from '../../shared/base/limits.ts';
-import { encodeEntry } from '../../shared/machine/entry.ts';
-import type { Owner } from '../../shared/paxos/ballot.ts';
-import type { ToAcceptor } from '../../shared/paxos/messages.ts';
-import type { Note } from '../../shared/paxos/notes.ts';
-import type { PeerMessage } from '../../shared/paxos/peers.ts';
-import { Proposer } from '../../shared/paxos/proposer/proposer.ts';
-import type { ProposerEvent } from '../../shared/paxos/proposer/proposer.ts';
-import { PROPOSER_DEFAULTS } from '../../shared/paxos/proposer/context.ts';
-import type { ProposerEffect, ProposerOptions } from '../../shared/paxos/proposer/context.ts';
-import type { QuorumSystem } from '../../shared/paxos/quorum/quorum.ts';
-import type { Clock, Random } from '../../shared/base/clock.ts';
-import type { Log } from '../../shared/base/log.ts';
-import type { Timing } from '../../shared/base/timing.ts';
-import { Ticker } from '../../shared/base/ticker.ts';
-import { Inbox } from '../../shared/base/inbox.ts';
+import { assertNever } from '#shared/base/assert.ts';
+import { LIMITS } from '#shared/base/limits.ts';
+import { encodeEntry } from '#shared/machine/entry.ts';
+import type { Owner } from '#shared/paxos/ballot.ts';
+import type { ToAcceptor } from '#shared/paxos/messages.ts';
+import type { Note } from '#shared/paxos/notes.ts';
+import type { PeerMessage } from '#shared/paxos/peers.ts';
+import { Proposer } from '#shared/paxos/proposer/proposer.ts';
+import type { ProposerEvent } from '#shared/paxos/proposer/proposer.ts';
+import { PROPOSER_DEFAULTS } from '#shared/paxos/proposer/context.ts';
+import type { ProposerEffect, ProposerOptions } from '#shared/paxos/proposer/context.ts';
+import type { QuorumSystem } from '#shared/paxos/quorum/quorum.ts';
+import type { Clock, Random } from '#shared/base/clock.ts';
+import type { Log } from '#shared/base/log.ts';
+import type { Timing } from '#shared/base/timing.ts';
+import { Ticker } from '#shared/base/ticker.ts';
+import { Inbox } from '#shared/base/inbox.ts';
 import type { ProposerTrace } from './trace.ts';
-import { traced } from '../../shared/trace/role-trace.ts';
+import { traced } from '#shared/trace/role-trace.ts';
 import { Delays } from './delays.ts';
 import type { Slack } from './delays.ts';
 import { explain, logNote } from './explain.ts';

@@ -6,15 +6,15 @@
  * is acknowledged as soon as its proposal is answered, because it is never retried. Values that one caller sends at the
  * same time are combined into one proposal.
  */
-import { Batch } from '../../shared/base/batch.ts';
-import { SESSION_OVER } from '../../shared/base/errors.ts';
-import { LIMITS, RESERVED_CLIENT_PREFIX } from '../../shared/base/limits.ts';
-import { FairQueue } from '../../shared/base/fair-queue.ts';
-import { encodeCommands, encodeEntry, encodeRequests } from '../../shared/machine/entry.ts';
-import { sessionOpening } from '../../shared/machine/machines.ts';
-import { answerAt } from '../../shared/paxos/peers.ts';
-import type { Answer } from '../../shared/paxos/peers.ts';
-import type { Clock } from '../../shared/base/clock.ts';
+import { Batch } from '#shared/base/batch.ts';
+import { SESSION_OVER } from '#shared/base/errors.ts';
+import { LIMITS, RESERVED_CLIENT_PREFIX } from '#shared/base/limits.ts';
+import { FairQueue } from '#shared/base/fair-queue.ts';
+import { encodeCommands, encodeEntry, encodeRequests } from '#shared/machine/entry.ts';
+import { sessionOpening } from '#shared/machine/machines.ts';
+import { answerAt } from '#shared/paxos/peers.ts';
+import type { Answer } from '#shared/paxos/peers.ts';
+import type { Clock } from '#shared/base/clock.ts';
 import { refused } from './intake.ts';
 import type { Intake, OnProgress, Origin } from './intake.ts';
 import type { RequestAges } from './request-ages.ts';

@@ -3,31 +3,31 @@
  * together, and the answers of one turn are sent together as ranges. R14: a message holds its memory permit until all
  * its proposals are answered, and the stream is paused while the client does not read its answers.
  */
-import { copyOf } from '../../shared/base/bytes.ts';
-import { SynodError, shortened } from '../../shared/base/errors.ts';
-import { LIMITS } from '../../shared/base/limits.ts';
-import { reasonToSend } from '../../shared/base/reasons.ts';
-import { CLIENT_KEY_BYTES, clientIdOf } from '../../shared/machine/client-id.ts';
-import { encodeCommands, encodeRequests } from '../../shared/machine/entry.ts';
-import { sameBallot } from '../../shared/paxos/ballot.ts';
-import type { Ballot } from '../../shared/paxos/ballot.ts';
-import { learnerBit } from '../../shared/paxos/messages.ts';
-import { eachRange } from '../../shared/paxos/peers.ts';
-import type { Answer, Progress, Refused } from '../../shared/paxos/peers.ts';
-import type { Listener, Stream } from '../../shared/wire/calls.ts';
-import { readProposals, readProposeStreamHello } from '../../shared/wire/codec/client.ts';
-import type { ValidatedProposals } from '../../shared/wire/codec/client.ts';
-import { bytesOf, writeBallot } from '../../shared/wire/codec/fields.ts';
-import { OUTCOMES } from '../../shared/wire/codec/peers.ts';
-import { writeProgress } from '../../shared/wire/codec/progress.ts';
+import { copyOf } from '#shared/base/bytes.ts';
+import { SynodError, shortened } from '#shared/base/errors.ts';
+import { LIMITS } from '#shared/base/limits.ts';
+import { reasonToSend } from '#shared/base/reasons.ts';
+import { CLIENT_KEY_BYTES, clientIdOf } from '#shared/machine/client-id.ts';
+import { encodeCommands, encodeRequests } from '#shared/machine/entry.ts';
+import { sameBallot } from '#shared/paxos/ballot.ts';
+import type { Ballot } from '#shared/paxos/ballot.ts';
+import { learnerBit } from '#shared/paxos/messages.ts';
+import { eachRange } from '#shared/paxos/peers.ts';
+import type { Answer, Progress, Refused } from '#shared/paxos/peers.ts';
+import type { Listener, Stream } from '#shared/wire/calls.ts';
+import { readProposals, readProposeStreamHello } from '#shared/wire/codec/client.ts';
+import type { ValidatedProposals } from '#shared/wire/codec/client.ts';
+import { bytesOf, writeBallot } from '#shared/wire/codec/fields.ts';
+import { OUTCOMES } from '#shared/wire/codec/peers.ts';
+import { writeProgress } from '#shared/wire/codec/progress.ts';
 import type {
   Progress as WireProgress,
   Proposals,
   ProposalsChosen,
   ProposalsRefused,
-} from '../../shared/wire/gen/synod/v1/proposer.ts';
-import type { ProposeStreamRequest, ProposeStreamResponse } from '../../shared/wire/gen/synod/v1/proposer_service.ts';
-import { codeNumber } from '../../shared/wire/status.ts';
+} from '#shared/wire/gen/synod/v1/proposer.ts';
+import type { ProposeStreamRequest, ProposeStreamResponse } from '#shared/wire/gen/synod/v1/proposer_service.ts';
+import { codeNumber } from '#shared/wire/status.ts';
 import type { ProposerNode } from './node.ts';
 import { audit, checkProposing, leaderElsewhere, Propose } from './propose.ts';
 import type { ProposePorts } from './propose.ts';

@@ -1,22 +1,22 @@
 /**
  * Handles the client calls other than proposal streams: a single proposal, opening a session, and moving a leadership.
  */
-import { Batch, bytesEqual } from '../../shared/base/batch.ts';
-import type { Clock } from '../../shared/base/clock.ts';
-import { SynodError } from '../../shared/base/errors.ts';
-import { LIMITS } from '../../shared/base/limits.ts';
-import type { Log } from '../../shared/base/log.ts';
-import { encodeCommands, encodeEntry } from '../../shared/machine/entry.ts';
-import { RETENTION_LOG, STORES_LOG, sessionOpening } from '../../shared/machine/machines.ts';
-import type { Answer, Chosen, Refused } from '../../shared/paxos/peers.ts';
-import type { Call, Stream } from '../../shared/wire/calls.ts';
-import { readMovableLog, readOpenSessionRequest, readProposeRequest } from '../../shared/wire/codec/client.ts';
-import type { ValidatedProposal } from '../../shared/wire/codec/client.ts';
-import { bytesOf, ID_BYTES, need, NOTHING, writeBallot } from '../../shared/wire/codec/fields.ts';
-import { checkHeader, readClientHeader } from '../../shared/wire/codec/header.ts';
-import type { Expected, Header } from '../../shared/wire/codec/header.ts';
-import { writeProgress } from '../../shared/wire/codec/progress.ts';
-import { Path } from '../../shared/wire/gen/synod/v1/proposer.ts';
+import { Batch, bytesEqual } from '#shared/base/batch.ts';
+import type { Clock } from '#shared/base/clock.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import { LIMITS } from '#shared/base/limits.ts';
+import type { Log } from '#shared/base/log.ts';
+import { encodeCommands, encodeEntry } from '#shared/machine/entry.ts';
+import { RETENTION_LOG, STORES_LOG, sessionOpening } from '#shared/machine/machines.ts';
+import type { Answer, Chosen, Refused } from '#shared/paxos/peers.ts';
+import type { Call, Stream } from '#shared/wire/calls.ts';
+import { readMovableLog, readOpenSessionRequest, readProposeRequest } from '#shared/wire/codec/client.ts';
+import type { ValidatedProposal } from '#shared/wire/codec/client.ts';
+import { bytesOf, ID_BYTES, need, NOTHING, writeBallot } from '#shared/wire/codec/fields.ts';
+import { checkHeader, readClientHeader } from '#shared/wire/codec/header.ts';
+import type { Expected, Header } from '#shared/wire/codec/header.ts';
+import { writeProgress } from '#shared/wire/codec/progress.ts';
+import { Path } from '#shared/wire/gen/synod/v1/proposer.ts';
 import type {
   MoveLeaderRequest,
   MoveLeaderResponse,
@@ -26,7 +26,7 @@ import type {
   ProposeResponse,
   ProposeWithProgressRequest,
   ProposeWithProgressResponse,
-} from '../../shared/wire/gen/synod/v1/proposer_service.ts';
+} from '#shared/wire/gen/synod/v1/proposer_service.ts';
 import { decreeIn } from './admission.ts';
 import { noDecree } from './explain.ts';
 import type { OnProgress, Origin } from './intake.ts';

@@ -1,7 +1,7 @@
 /** Works out which request ids of a log are old enough to expire, using only this process's monotonic clock. */
-import { BoundedMap } from '../../shared/base/bounded-map.ts';
-import type { Clock } from '../../shared/base/clock.ts';
-import type { Answer } from '../../shared/paxos/peers.ts';
+import { BoundedMap } from '#shared/base/bounded-map.ts';
+import type { Clock } from '#shared/base/clock.ts';
+import type { Answer } from '#shared/paxos/peers.ts';
 
 /** A record that all slots below `below` were already chosen at time `at`. */
 interface Mark {

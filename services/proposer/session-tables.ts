@@ -1,17 +1,17 @@
 /** Gets the session table of a log from learners (R12), in bounded memory (R14). */
-import { bytesEqual } from '../../shared/base/batch.ts';
-import type { Budget, Permit } from '../../shared/base/budget.ts';
-import type { Clock } from '../../shared/base/clock.ts';
-import { messageOf, SynodError } from '../../shared/base/errors.ts';
-import type { Log } from '../../shared/base/log.ts';
-import type { Scheduler } from '../../shared/base/scheduler.ts';
-import { sha256 } from '../../shared/base/sha256.ts';
-import type { Timing } from '../../shared/base/timing.ts';
-import { Sessions } from '../../shared/machine/sessions.ts';
-import type { SessionLimits } from '../../shared/machine/sessions.ts';
-import { isStoreLog } from '../../shared/machine/stores.ts';
-import type { ProposerEvent } from '../../shared/paxos/proposer/proposer.ts';
-import type { SessionsResponse } from '../../shared/wire/gen/synod/v1/learner_service.ts';
+import { bytesEqual } from '#shared/base/batch.ts';
+import type { Budget, Permit } from '#shared/base/budget.ts';
+import type { Clock } from '#shared/base/clock.ts';
+import { messageOf, SynodError } from '#shared/base/errors.ts';
+import type { Log } from '#shared/base/log.ts';
+import type { Scheduler } from '#shared/base/scheduler.ts';
+import { sha256 } from '#shared/base/sha256.ts';
+import type { Timing } from '#shared/base/timing.ts';
+import { Sessions } from '#shared/machine/sessions.ts';
+import type { SessionLimits } from '#shared/machine/sessions.ts';
+import { isStoreLog } from '#shared/machine/stores.ts';
+import type { ProposerEvent } from '#shared/paxos/proposer/proposer.ts';
+import type { SessionsResponse } from '#shared/wire/gen/synod/v1/learner_service.ts';
 import { createAdmission } from './admission.ts';
 
 /**

@@ -1,19 +1,19 @@
 /** What a proposer reports about itself: `Status`, `Logs` and `/status.json`. */
-import { LIMITS, RESERVED_LOG_PREFIX } from '../../shared/base/limits.ts';
-import { BALLOT_ZERO, formatBallot } from '../../shared/paxos/ballot.ts';
-import type { Proposer, ProposerLogStatus } from '../../shared/paxos/proposer/proposer.ts';
-import type { SortedNames } from '../../shared/base/sorted-names.ts';
-import { writeBallot } from '../../shared/wire/codec/fields.ts';
-import { writeHeader } from '../../shared/wire/codec/header.ts';
-import type { Header } from '../../shared/wire/codec/header.ts';
-import type { Link, Process, Queue } from '../../shared/wire/gen/synod/v1/common.ts';
-import { Leading } from '../../shared/wire/gen/synod/v1/proposer.ts';
-import type { ProposerLog } from '../../shared/wire/gen/synod/v1/proposer.ts';
+import { LIMITS, RESERVED_LOG_PREFIX } from '#shared/base/limits.ts';
+import { BALLOT_ZERO, formatBallot } from '#shared/paxos/ballot.ts';
+import type { Proposer, ProposerLogStatus } from '#shared/paxos/proposer/proposer.ts';
+import type { SortedNames } from '#shared/base/sorted-names.ts';
+import { writeBallot } from '#shared/wire/codec/fields.ts';
+import { writeHeader } from '#shared/wire/codec/header.ts';
+import type { Header } from '#shared/wire/codec/header.ts';
+import type { Link, Process, Queue } from '#shared/wire/gen/synod/v1/common.ts';
+import { Leading } from '#shared/wire/gen/synod/v1/proposer.ts';
+import type { ProposerLog } from '#shared/wire/gen/synod/v1/proposer.ts';
 import type {
   ProposerServiceLogsRequest,
   ProposerServiceLogsResponse,
   ProposerServiceStatusResponse,
-} from '../../shared/wire/gen/synod/v1/proposer_service.ts';
+} from '#shared/wire/gen/synod/v1/proposer_service.ts';
 
 const LOGS_A_PAGE = 1_000;
 

@@ -1,18 +1,18 @@
 /** The trace of a proposer: proposals and their answers, both phases as it sees them, and changes of leadership. */
-import type { Batch } from '../../shared/base/batch.ts';
-import { readEntryId } from '../../shared/machine/entry.ts';
-import type { FromAcceptor, ToAcceptor } from '../../shared/paxos/messages.ts';
-import { answerAt, eachRange } from '../../shared/paxos/peers.ts';
-import type { Answer, PeerMessage } from '../../shared/paxos/peers.ts';
-import type { ProposerEvent } from '../../shared/paxos/proposer/proposer.ts';
-import type { Proposal, ProposerEffect } from '../../shared/paxos/proposer/context.ts';
-import type { ProposalId, TraceMember } from '../../shared/wire/codec/trace.ts';
-import { answerDraft, recordMessage } from '../../shared/trace/messages.ts';
-import { isOpening } from '../../shared/machine/entry.ts';
-import { decodeProposalId } from '../../shared/trace/proposal-match.ts';
-import { ACCEPTORS, acceptorAt, proposer, recordNote } from '../../shared/trace/role-trace.ts';
-import type { MachineTrace } from '../../shared/trace/role-trace.ts';
-import type { TraceDraft, Tracer } from '../../shared/trace/tracer.ts';
+import type { Batch } from '#shared/base/batch.ts';
+import { readEntryId } from '#shared/machine/entry.ts';
+import type { FromAcceptor, ToAcceptor } from '#shared/paxos/messages.ts';
+import { answerAt, eachRange } from '#shared/paxos/peers.ts';
+import type { Answer, PeerMessage } from '#shared/paxos/peers.ts';
+import type { ProposerEvent } from '#shared/paxos/proposer/proposer.ts';
+import type { Proposal, ProposerEffect } from '#shared/paxos/proposer/context.ts';
+import type { ProposalId, TraceMember } from '#shared/wire/codec/trace.ts';
+import { answerDraft, recordMessage } from '#shared/trace/messages.ts';
+import { isOpening } from '#shared/machine/entry.ts';
+import { decodeProposalId } from '#shared/trace/proposal-match.ts';
+import { ACCEPTORS, acceptorAt, proposer, recordNote } from '#shared/trace/role-trace.ts';
+import type { MachineTrace } from '#shared/trace/role-trace.ts';
+import type { TraceDraft, Tracer } from '#shared/trace/tracer.ts';
 
 /** Maximum number of forwarded proposals whose log name is remembered. The peer's answer does not include the name. */
 const FORWARDED_MAX = 20_000;

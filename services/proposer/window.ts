@@ -4,8 +4,8 @@
  * an election. So proposals beyond the window wait here, where no round timeout runs. Logs are served round robin, and
  * so are the clients of each log. The proposals of one client in one log keep their order.
  */
-import { FairQueue } from '../../shared/base/fair-queue.ts';
-import { RESERVED_LOG_PREFIX } from '../../shared/base/limits.ts';
+import { FairQueue } from '#shared/base/fair-queue.ts';
+import { RESERVED_LOG_PREFIX } from '#shared/base/limits.ts';
 
 export const WINDOW_BYTES = 8 * 1024 * 1024;
 /** One log may use at most half of the window, so that it cannot block the others by itself. */

@@ -1,19 +1,19 @@
 /** The scaler's gRPC client for the acceptors. It calls them with an operator's rights. */
-import { messageOf, SynodError } from '../../shared/base/errors.ts';
-import { CALL_MS } from '../../shared/reconfiguration/peer.ts';
-import type { Configuration } from '../../shared/membership/configuration.ts';
-import type { MemberName } from '../../shared/membership/member-list.ts';
-import { ACCEPTORS_MAX, ACCEPTORS_MIN } from '../../shared/paxos/quorum/quorum.ts';
-import { connect } from '../../shared/rpc/connection.ts';
-import type { Connection, ConnectOptions } from '../../shared/rpc/connection.ts';
-import { readConfiguration, readHistory } from '../../shared/wire/codec/configuration.ts';
-import { writeHeader } from '../../shared/wire/codec/header.ts';
-import { readMembers, writeMemberName } from '../../shared/wire/codec/members.ts';
-import { readStanding } from '../../shared/wire/codec/succession.ts';
-import { AcceptorServiceService } from '../../shared/wire/gen/synod/v1/acceptor_service.ts';
-import type { Header } from '../../shared/wire/gen/synod/v1/common.ts';
-import { ConfigurationServiceService as Service } from '../../shared/wire/gen/synod/v1/configuration_service.ts';
-import { Needed } from '../../shared/wire/gen/synod/v1/members.ts';
+import { messageOf, SynodError } from '#shared/base/errors.ts';
+import { CALL_MS } from '#shared/reconfiguration/peer.ts';
+import type { Configuration } from '#shared/membership/configuration.ts';
+import type { MemberName } from '#shared/membership/member-list.ts';
+import { ACCEPTORS_MAX, ACCEPTORS_MIN } from '#shared/paxos/quorum/quorum.ts';
+import { connect } from '#shared/rpc/connection.ts';
+import type { Connection, ConnectOptions } from '#shared/rpc/connection.ts';
+import { readConfiguration, readHistory } from '#shared/wire/codec/configuration.ts';
+import { writeHeader } from '#shared/wire/codec/header.ts';
+import { readMembers, writeMemberName } from '#shared/wire/codec/members.ts';
+import { readStanding } from '#shared/wire/codec/succession.ts';
+import { AcceptorServiceService } from '#shared/wire/gen/synod/v1/acceptor_service.ts';
+import type { Header } from '#shared/wire/gen/synod/v1/common.ts';
+import { ConfigurationServiceService as Service } from '#shared/wire/gen/synod/v1/configuration_service.ts';
+import { Needed } from '#shared/wire/gen/synod/v1/members.ts';
 import { addressOf, hasQuorum, isPodOf, unreachableIn } from './decisions.ts';
 import type { Pods, Step, View } from './decisions.ts';
 

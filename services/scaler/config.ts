@@ -1,7 +1,7 @@
 /** The settings of the scaler. */
 import * as z from 'zod';
-import { commonSettings } from '../../shared/host/settings.ts';
-import { duration, hostPort, optional, text } from '../../shared/process/config/values.ts';
+import { commonSettings } from '#shared/host/settings.ts';
+import { duration, hostPort, optional, text } from '#shared/process/config/values.ts';
 
 export const scalerSettings = z
   .object(commonSettings)

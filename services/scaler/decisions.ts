@@ -2,14 +2,14 @@
  * The scaler's decisions, as pure functions of the StatefulSet and the acceptors' state: the next change of acceptors,
  * whether a pod may stop, and whether a claim may be deleted.
  */
-import { setOf } from '../../shared/reconfiguration/peer.ts';
-import { hasBothQuorums, idsOf, positionIn, quorumOf } from '../../shared/membership/configuration.ts';
-import type { Configuration, ConfigurationMember } from '../../shared/membership/configuration.ts';
-import type { ClusterMembers } from '../../shared/membership/member-list.ts';
-import { ACCEPTORS_MIN } from '../../shared/paxos/quorum/quorum.ts';
-import type { QuorumSystem } from '../../shared/paxos/quorum/quorum.ts';
-import { quorumSystem } from '../../shared/paxos/quorum/setting.ts';
-import type { Standing } from '../../shared/wire/codec/succession.ts';
+import { setOf } from '#shared/reconfiguration/peer.ts';
+import { hasBothQuorums, idsOf, positionIn, quorumOf } from '#shared/membership/configuration.ts';
+import type { Configuration, ConfigurationMember } from '#shared/membership/configuration.ts';
+import type { ClusterMembers } from '#shared/membership/member-list.ts';
+import { ACCEPTORS_MIN } from '#shared/paxos/quorum/quorum.ts';
+import type { QuorumSystem } from '#shared/paxos/quorum/quorum.ts';
+import { quorumSystem } from '#shared/paxos/quorum/setting.ts';
+import type { Standing } from '#shared/wire/codec/succession.ts';
 
 /** The acceptors' StatefulSet. Pod ordinals begin at 1, and are the acceptors' ids. */
 export interface Pods {

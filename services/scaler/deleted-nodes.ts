@@ -2,11 +2,11 @@
  * Recovers an acceptor whose local disk was lost with its Kubernetes node, by deleting its PersistentVolumeClaim and
  * pod so that both are recreated. In any doubt, it deletes nothing.
  */
-import { messageOf } from '../../shared/base/errors.ts';
-import type { ConfigurationMember } from '../../shared/membership/configuration.ts';
-import type { Clock } from '../../shared/base/clock.ts';
-import type { Log } from '../../shared/base/log.ts';
-import type { Api } from '../../shared/process/kubernetes.ts';
+import { messageOf } from '#shared/base/errors.ts';
+import type { ConfigurationMember } from '#shared/membership/configuration.ts';
+import type { Clock } from '#shared/base/clock.ts';
+import type { Log } from '#shared/base/log.ts';
+import type { Api } from '#shared/process/kubernetes.ts';
 import { deleteStranded, readStranded } from './kubernetes.ts';
 import type { Stranded } from './kubernetes.ts';
 import { isPodOf, unreachableIn, whyKeepClaims } from './decisions.ts';

@@ -4,14 +4,14 @@ import { request } from 'node:http';
 import type { IncomingMessage } from 'node:http';
 import { Socket } from 'node:net';
 import { text } from 'node:stream/consumers';
-import { messageOf, SynodError } from '../../shared/base/errors.ts';
-import { sleep } from '../../shared/base/retry.ts';
-import { DEFAULT_TIMING } from '../../shared/base/timing.ts';
-import { Certificates } from '../../shared/rpc/tls/certificates.ts';
-import type { CertificateFiles } from '../../shared/rpc/tls/certificates.ts';
-import { shakeHands } from '../../shared/rpc/tls/handshake.ts';
-import type { Identities } from '../../shared/rpc/tls/identity.ts';
-import type { Clock } from '../../shared/base/clock.ts';
+import { messageOf, SynodError } from '#shared/base/errors.ts';
+import { sleep } from '#shared/base/retry.ts';
+import { DEFAULT_TIMING } from '#shared/base/timing.ts';
+import { Certificates } from '#shared/rpc/tls/certificates.ts';
+import type { CertificateFiles } from '#shared/rpc/tls/certificates.ts';
+import { shakeHands } from '#shared/rpc/tls/handshake.ts';
+import type { Identities } from '#shared/rpc/tls/identity.ts';
+import type { Clock } from '#shared/base/clock.ts';
 
 /**
  * How long requests may keep failing before the pod stops anyway, in milliseconds. It is long enough for the scaler's

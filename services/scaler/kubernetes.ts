@@ -3,9 +3,9 @@
  * acceptor whose node is gone.
  */
 import * as z from 'zod';
-import { messageOf, SynodError } from '../../shared/base/errors.ts';
-import { CORE, OWN, bodyOf, find, isNotFound } from '../../shared/process/kubernetes.ts';
-import type { Api } from '../../shared/process/kubernetes.ts';
+import { messageOf, SynodError } from '#shared/base/errors.ts';
+import { CORE, OWN, bodyOf, find, isNotFound } from '#shared/process/kubernetes.ts';
+import type { Api } from '#shared/process/kubernetes.ts';
 import type { Pod, Pods } from './decisions.ts';
 
 const SELECTED_NODE = 'volume.kubernetes.io/selected-node';

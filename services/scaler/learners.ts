@@ -2,10 +2,10 @@
  * Removes learners from the list of members once their StatefulSet has been scaled down or removed. Until then,
  * acceptors would keep waiting for them to store values before trimming.
  */
-import { messageOf } from '../../shared/base/errors.ts';
-import type { Log } from '../../shared/base/log.ts';
-import { groupOf } from '../../shared/membership/groups.ts';
-import type { ClusterMembers, MemberName } from '../../shared/membership/member-list.ts';
+import { messageOf } from '#shared/base/errors.ts';
+import type { Log } from '#shared/base/log.ts';
+import { groupOf } from '#shared/membership/groups.ts';
+import type { ClusterMembers, MemberName } from '#shared/membership/member-list.ts';
 import type { LearnerSet } from './kubernetes.ts';
 
 export interface SurplusPorts {

@@ -1,12 +1,12 @@
 /** The scaler as a program: `synod scaler --help`. */
-import { securedBy } from '../../shared/client/tls.ts';
-import { sleep } from '../../shared/base/retry.ts';
-import { realClock } from '../../shared/process/clock.ts';
-import { createApi } from '../../shared/process/kubernetes.ts';
-import { Lifecycle } from '../../shared/process/lifecycle.ts';
-import { configure, runMain } from '../../shared/host/main.ts';
-import { createLogger } from '../../shared/process/telemetry/logger.ts';
-import { Identities } from '../../shared/rpc/tls/identity.ts';
+import { securedBy } from '#shared/client/tls.ts';
+import { sleep } from '#shared/base/retry.ts';
+import { realClock } from '#shared/process/clock.ts';
+import { createApi } from '#shared/process/kubernetes.ts';
+import { Lifecycle } from '#shared/process/lifecycle.ts';
+import { configure, runMain } from '#shared/host/main.ts';
+import { createLogger } from '#shared/process/telemetry/logger.ts';
+import { Identities } from '#shared/rpc/tls/identity.ts';
 import { Acceptors } from './acceptors.ts';
 import { scalerSettings } from './config.ts';
 import { GoneNodes } from './deleted-nodes.ts';

@@ -3,8 +3,8 @@
  * the acceptor keeps working until then. If the hook fails, Kubernetes shows its last line as an event, and stops the
  * pod anyway.
  */
-import { realClock } from '../../shared/process/clock.ts';
-import { Identities } from '../../shared/rpc/tls/identity.ts';
+import { realClock } from '#shared/process/clock.ts';
+import { Identities } from '#shared/rpc/tls/identity.ts';
 import { operatorHandshake, waitToStop } from './hook.ts';
 
 /**

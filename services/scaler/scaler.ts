@@ -2,11 +2,11 @@
  * The scaler's control loop. Each round reads the StatefulSet and the acceptors' state, answers the pods that want to
  * stop, and starts the next change. It stores nothing, so a restart only causes a delay.
  */
-import { messageOf, SynodError } from '../../shared/base/errors.ts';
-import { idsOf } from '../../shared/membership/configuration.ts';
-import { ACCEPTORS_MAX } from '../../shared/paxos/quorum/quorum.ts';
-import type { Clock } from '../../shared/base/clock.ts';
-import type { Log } from '../../shared/base/log.ts';
+import { messageOf, SynodError } from '#shared/base/errors.ts';
+import { idsOf } from '#shared/membership/configuration.ts';
+import { ACCEPTORS_MAX } from '#shared/paxos/quorum/quorum.ts';
+import type { Clock } from '#shared/base/clock.ts';
+import type { Log } from '#shared/base/log.ts';
 import type { Acceptors } from './acceptors.ts';
 import type { GoneNodes } from './deleted-nodes.ts';
 import type { SurplusLearners } from './learners.ts';

@@ -4,15 +4,15 @@
  */
 import { TLSSocket } from 'node:tls';
 import type { TlsOptions } from 'node:tls';
-import { HttpServer } from '../../shared/rpc/http.ts';
-import type { HttpHandler } from '../../shared/rpc/http.ts';
-import { FULL_HANDSHAKES } from '../../shared/rpc/server/handshakes.ts';
-import { Certificates } from '../../shared/rpc/tls/certificates.ts';
-import type { CertificateFiles } from '../../shared/rpc/tls/certificates.ts';
-import { warnOfExpiry } from '../../shared/rpc/tls/chain.ts';
-import type { Identities } from '../../shared/rpc/tls/identity.ts';
-import { identifyBySpiffeId } from '../../shared/rpc/tls/membership.ts';
-import type { Log } from '../../shared/base/log.ts';
+import { HttpServer } from '#shared/rpc/http.ts';
+import type { HttpHandler } from '#shared/rpc/http.ts';
+import { FULL_HANDSHAKES } from '#shared/rpc/server/handshakes.ts';
+import { Certificates } from '#shared/rpc/tls/certificates.ts';
+import type { CertificateFiles } from '#shared/rpc/tls/certificates.ts';
+import { warnOfExpiry } from '#shared/rpc/tls/chain.ts';
+import type { Identities } from '#shared/rpc/tls/identity.ts';
+import { identifyBySpiffeId } from '#shared/rpc/tls/membership.ts';
+import type { Log } from '#shared/base/log.ts';
 import type { Scaler } from './scaler.ts';
 
 /** The HTTP status for each verdict. `hook.ts` depends on these numbers. */

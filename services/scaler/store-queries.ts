@@ -1,13 +1,13 @@
 /** The scaler's gRPC client for asking the learners about stores. */
-import { messageOf, SynodError } from '../../shared/base/errors.ts';
-import { DEFAULT_TIMING } from '../../shared/base/timing.ts';
-import { decodeJson, encodeJson } from '../../shared/machine/json.ts';
-import type { StoreEntry, StoresList } from '../../shared/machine/stores.ts';
-import { connect } from '../../shared/rpc/connection.ts';
-import type { Connection, ConnectOptions } from '../../shared/rpc/connection.ts';
-import { writeHeader } from '../../shared/wire/codec/header.ts';
-import type { Header } from '../../shared/wire/gen/synod/v1/common.ts';
-import { LearnerServiceService as Service } from '../../shared/wire/gen/synod/v1/learner_service.ts';
+import { messageOf, SynodError } from '#shared/base/errors.ts';
+import { DEFAULT_TIMING } from '#shared/base/timing.ts';
+import { decodeJson, encodeJson } from '#shared/machine/json.ts';
+import type { StoreEntry, StoresList } from '#shared/machine/stores.ts';
+import { connect } from '#shared/rpc/connection.ts';
+import type { Connection, ConnectOptions } from '#shared/rpc/connection.ts';
+import { writeHeader } from '#shared/wire/codec/header.ts';
+import type { Header } from '#shared/wire/gen/synod/v1/common.ts';
+import { LearnerServiceService as Service } from '#shared/wire/gen/synod/v1/learner_service.ts';
 import type { LearnerSet } from './kubernetes.ts';
 import { addressOf } from './decisions.ts';
 

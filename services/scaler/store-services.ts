@@ -3,16 +3,16 @@
  * endpoints up to date, so the Services go on working while the scaler is down.
  */
 import * as z from 'zod';
-import { messageOf } from '../../shared/base/errors.ts';
-import type { Log } from '../../shared/base/log.ts';
-import { storeLog } from '../../shared/kv/log.ts';
-import { DEFAULT_STORE } from '../../shared/machine/stores.ts';
-import type { StoreEntry } from '../../shared/machine/stores.ts';
-import { DEFAULT_GROUP, groupsOf } from '../../shared/membership/groups.ts';
-import { learnersIn } from '../../shared/membership/member-list.ts';
-import type { ClusterMembers } from '../../shared/membership/member-list.ts';
-import { CORE, bodyOf, isNotFound } from '../../shared/process/kubernetes.ts';
-import type { Api } from '../../shared/process/kubernetes.ts';
+import { messageOf } from '#shared/base/errors.ts';
+import type { Log } from '#shared/base/log.ts';
+import { storeLog } from '#shared/kv/log.ts';
+import { DEFAULT_STORE } from '#shared/machine/stores.ts';
+import type { StoreEntry } from '#shared/machine/stores.ts';
+import { DEFAULT_GROUP, groupsOf } from '#shared/membership/groups.ts';
+import { learnersIn } from '#shared/membership/member-list.ts';
+import type { ClusterMembers } from '#shared/membership/member-list.ts';
+import { CORE, bodyOf, isNotFound } from '#shared/process/kubernetes.ts';
+import type { Api } from '#shared/process/kubernetes.ts';
 import type { LearnerSet } from './kubernetes.ts';
 import type { StoreQueries } from './store-queries.ts';
 

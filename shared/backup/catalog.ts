@@ -10,7 +10,7 @@
  * with the segments up to the one that completes it, it forms a *base*. Each later segment is a restorable *point*, up
  * to the next gap or missing file.
  */
-import { SynodError } from '../base/errors.ts';
+import { SynodError } from '#shared/base/errors.ts';
 import { isLost, readIndex, unlessLost } from './file.ts';
 import { LABEL, readLabel } from './label.ts';
 import type { Label } from './label.ts';

@@ -8,13 +8,13 @@
  * and a renamed file is detected. The index is the last frame, so a truncated file is detected too.
  */
 import { crc32 } from 'node:zlib';
-import { SynodError } from '../base/errors.ts';
-import { decodeText } from '../base/text.ts';
-import { decodeJson, encodeJson } from '../machine/json.ts';
-import type { Placement } from '../membership/groups.ts';
-import { isWriteFailure } from '../replica/disk.ts';
-import type { CopyPart } from '../replica/parts.ts';
-import { CatchUpResponse } from '../wire/gen/synod/v1/learner_service.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import { decodeText } from '#shared/base/text.ts';
+import { decodeJson, encodeJson } from '#shared/machine/json.ts';
+import type { Placement } from '#shared/membership/groups.ts';
+import { isWriteFailure } from '#shared/replica/disk.ts';
+import type { CopyPart } from '#shared/replica/parts.ts';
+import { CatchUpResponse } from '#shared/wire/gen/synod/v1/learner_service.ts';
 import type { Target } from './target.ts';
 
 /** Pairs of a log's name and a number, such as a slot or revision. */

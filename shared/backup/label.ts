@@ -3,8 +3,8 @@
  * segment.
  */
 import { buffer } from 'node:stream/consumers';
-import { SynodError } from '../base/errors.ts';
-import { encodeJson } from '../machine/json.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import { encodeJson } from '#shared/machine/json.ts';
 import type { Target } from './target.ts';
 
 export const LABEL = 'backup.json';

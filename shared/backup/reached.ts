@@ -2,12 +2,12 @@
  * Estimates the highest revision that each store reached after the point being restored. Clients may have seen those
  * revisions, so the restored store must continue above them.
  */
-import { decodeCommand } from '../kv/command.ts';
-import { revisionAfterOldCommand } from '../kv/upgrade/reached.ts';
-import { firstRevisionAfter } from '../kv/first-revision.ts';
-import { decodeEntry } from '../machine/entry.ts';
-import { isStoreLog } from '../machine/stores.ts';
-import { readChosen } from '../replica/parts.ts';
+import { decodeCommand } from '#shared/kv/command.ts';
+import { revisionAfterOldCommand } from '#shared/kv/upgrade/reached.ts';
+import { firstRevisionAfter } from '#shared/kv/first-revision.ts';
+import { decodeEntry } from '#shared/machine/entry.ts';
+import { isStoreLog } from '#shared/machine/stores.ts';
+import { readChosen } from '#shared/replica/parts.ts';
 import type { Catalog } from './catalog.ts';
 import { fetchAhead } from './fetch-ahead.ts';
 import { readFile, unlessLost } from './file.ts';

@@ -2,15 +2,15 @@
  * Replays backup files into a learner's replica. Rows are adopted like a copy from another learner, and entries are
  * applied through the state machines.
  */
-import { atOnce } from '../kv/steps.ts';
-import { bytesEqual } from '../base/batch.ts';
-import { SynodError } from '../base/errors.ts';
-import type { Placement } from '../membership/groups.ts';
-import type { CopyIn } from '../replica/copies.ts';
-import { readChosen } from '../replica/parts.ts';
-import type { Replica } from '../replica/replica.ts';
-import type { ChosenBatch } from '../replica/types.ts';
-import type { CatchUpHeader } from '../wire/gen/synod/v1/learner.ts';
+import { atOnce } from '#shared/kv/steps.ts';
+import { bytesEqual } from '#shared/base/batch.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import type { Placement } from '#shared/membership/groups.ts';
+import type { CopyIn } from '#shared/replica/copies.ts';
+import { readChosen } from '#shared/replica/parts.ts';
+import type { Replica } from '#shared/replica/replica.ts';
+import type { ChosenBatch } from '#shared/replica/types.ts';
+import type { CatchUpHeader } from '#shared/wire/gen/synod/v1/learner.ts';
 import type { Catalog } from './catalog.ts';
 import { readFile } from './file.ts';
 import type { Target } from './target.ts';

@@ -1,5 +1,5 @@
 /** Selects the snapshot and the segments (the "route") that must be replayed to restore a point. */
-import { SynodError } from '../base/errors.ts';
+import { SynodError } from '#shared/base/errors.ts';
 import { isoTime, pointsOf, spansOf } from './catalog.ts';
 import type { Base, Catalog, Chain, Segment } from './catalog.ts';
 import { isLost, readIndex } from './file.ts';

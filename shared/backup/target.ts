@@ -1,5 +1,5 @@
 /** Opens the place where a backup is stored. The rest of the backup code sees only the `Target` interface. */
-import { SynodError } from '../base/errors.ts';
+import { SynodError } from '#shared/base/errors.ts';
 import { encrypted, readKey, unencrypted } from './targets/encrypted.ts';
 import { directoryTarget } from './targets/directory.ts';
 import type { Target } from './targets/port.ts';

@@ -3,7 +3,7 @@
  * one. Each log's rows must match the digest that the learner sent, and the replayed entries must lead to the next
  * snapshot's digest.
  */
-import { isStoreLog } from '../machine/stores.ts';
+import { isStoreLog } from '#shared/machine/stores.ts';
 import type { Base, Catalog, Segment } from './catalog.ts';
 import { fetchAhead } from './fetch-ahead.ts';
 import { isLost, readIndex } from './file.ts';

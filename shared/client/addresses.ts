@@ -1,11 +1,11 @@
 /** The addresses that `connect()` uses when it is given none, and the search for the store of a local cluster. */
-import { DEFAULT_TIMING } from '../base/timing.ts';
-import { UsageError } from '../base/usage.ts';
-import { parseDnsName } from '../process/config/values.ts';
-import { connect } from '../rpc/connection.ts';
-import { listens } from '../rpc/listens.ts';
-import { writeHeader } from '../wire/codec/header.ts';
-import { LearnerServiceService } from '../wire/gen/synod/v1/learner_service.ts';
+import { DEFAULT_TIMING } from '#shared/base/timing.ts';
+import { UsageError } from '#shared/base/usage.ts';
+import { parseDnsName } from '#shared/process/config/values.ts';
+import { connect } from '#shared/rpc/connection.ts';
+import { listens } from '#shared/rpc/listens.ts';
+import { writeHeader } from '#shared/wire/codec/header.ts';
+import { LearnerServiceService } from '#shared/wire/gen/synod/v1/learner_service.ts';
 import { ClientError } from './errors.ts';
 import { DEFAULT_PORT_BASE, ETCD_PORT, FIRST_PORT, HOST, START, USUAL, USUAL_ETCD_PORTS } from './local-ports.ts';
 import type { RoleName } from './local-ports.ts';

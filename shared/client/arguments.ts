@@ -4,10 +4,10 @@
  * a ClientError with outcome none.
  */
 import { types } from 'node:util';
-import { SynodError } from '../base/errors.ts';
-import { readRequestId } from '../machine/requests.ts';
-import { readClientLog, readPayload } from '../wire/codec/client.ts';
-import { logName } from '../wire/codec/fields.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import { readRequestId } from '#shared/machine/requests.ts';
+import { readClientLog, readPayload } from '#shared/wire/codec/client.ts';
+import { logName } from '#shared/wire/codec/fields.ts';
 import { ClientError } from './errors.ts';
 import type { CallOptions } from './types.ts';
 

@@ -10,16 +10,16 @@
  * Every method rejects an invalid argument, such as a negative slot or an unknown option, at once with a TypeError.
  */
 import type { Interceptor } from '@grpc/grpc-js';
-import { SESSION_OVER } from '../base/errors.ts';
-import { LIMITS, SMALL_VALUE_BYTES } from '../base/limits.ts';
-import { newId, realClock, realRandom } from '../process/clock.ts';
-import { readBallot } from '../wire/codec/fields.ts';
-import { writeHeader } from '../wire/codec/header.ts';
-import type { Ballot as WireBallot, Header } from '../wire/gen/synod/v1/common.ts';
-import { LearnerServiceService } from '../wire/gen/synod/v1/learner_service.ts';
-import type { AskResponse } from '../wire/gen/synod/v1/learner_service.ts';
-import { Protocol } from '../wire/gen/synod/v1/proposer.ts';
-import { ProposerServiceService } from '../wire/gen/synod/v1/proposer_service.ts';
+import { SESSION_OVER } from '#shared/base/errors.ts';
+import { LIMITS, SMALL_VALUE_BYTES } from '#shared/base/limits.ts';
+import { newId, realClock, realRandom } from '#shared/process/clock.ts';
+import { readBallot } from '#shared/wire/codec/fields.ts';
+import { writeHeader } from '#shared/wire/codec/header.ts';
+import type { Ballot as WireBallot, Header } from '#shared/wire/gen/synod/v1/common.ts';
+import { LearnerServiceService } from '#shared/wire/gen/synod/v1/learner_service.ts';
+import type { AskResponse } from '#shared/wire/gen/synod/v1/learner_service.ts';
+import { Protocol } from '#shared/wire/gen/synod/v1/proposer.ts';
+import { ProposerServiceService } from '#shared/wire/gen/synod/v1/proposer_service.ts';
 import { asOperator } from './local-clusters.ts';
 import { securedBy } from './tls.ts';
 import type {
@@ -28,7 +28,7 @@ import type {
   ProposeRequest,
   ProposeResponse,
   ProposeWithProgressResponse,
-} from '../wire/gen/synod/v1/proposer_service.ts';
+} from '#shared/wire/gen/synod/v1/proposer_service.ts';
 import {
   ADDRESSES,
   CALL,

@@ -1,6 +1,6 @@
 /** The client for the built-in state machine `counters`, which `synodctl counter` uses too. */
-import type { CounterCommand, CounterQuestion, CounterResult } from '../machine/counters.ts';
-import { decodeJson, encodeJson } from '../machine/json.ts';
+import type { CounterCommand, CounterQuestion, CounterResult } from '#shared/machine/counters.ts';
+import { decodeJson, encodeJson } from '#shared/machine/json.ts';
 import { INTEGER, TEXT, checkArgument } from './arguments.ts';
 import { ClientError } from './errors.ts';
 import type { CallOptions, Counter, Executed } from './types.ts';

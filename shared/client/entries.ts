@@ -1,10 +1,10 @@
 /** Converts log entries and progress events from their wire form to the client's public types. */
-import { SynodError } from '../base/errors.ts';
-import type { Progress as Told } from '../paxos/peers.ts';
-import { readBallot } from '../wire/codec/fields.ts';
-import { readProgress } from '../wire/codec/progress.ts';
-import type { Progress as WireProgress } from '../wire/gen/synod/v1/proposer.ts';
-import type { LearnedEntry } from '../wire/gen/synod/v1/learner.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import type { Progress as Told } from '#shared/paxos/peers.ts';
+import { readBallot } from '#shared/wire/codec/fields.ts';
+import { readProgress } from '#shared/wire/codec/progress.ts';
+import type { Progress as WireProgress } from '#shared/wire/gen/synod/v1/proposer.ts';
+import type { LearnedEntry } from '#shared/wire/gen/synod/v1/learner.ts';
 import { textOf } from './store/requests.ts';
 import type { Entry, EntryEffect, EntryKind } from './types.ts';
 

@@ -1,11 +1,11 @@
 /** The errors of the client. */
 import type { ClientReadableStream, ServiceError } from '@grpc/grpc-js';
-import { SynodError, messageOf } from '../base/errors.ts';
-import type { Outcome } from '../base/errors.ts';
-import { ClientError } from '../rpc/call-error.ts';
-import type { Connection } from '../rpc/connection.ts';
+import { SynodError, messageOf } from '#shared/base/errors.ts';
+import type { Outcome } from '#shared/base/errors.ts';
+import { ClientError } from '#shared/rpc/call-error.ts';
+import type { Connection } from '#shared/rpc/connection.ts';
 
-export { ClientError, errorReader } from '../rpc/call-error.ts';
+export { ClientError, errorReader } from '#shared/rpc/call-error.ts';
 
 /**
  * A watch needs changes that the store has already compacted. The code is OUT_OF_RANGE. Read the keys again, and watch

@@ -2,9 +2,9 @@
  * Collects the errors of the failed attempts of one call or stream, to decide about retries and to report the best
  * cause.
  */
-import { DEFAULT_TIMING } from '../base/timing.ts';
-import { isTransient } from '../base/retry.ts';
-import type { Connection } from '../rpc/connection.ts';
+import { DEFAULT_TIMING } from '#shared/base/timing.ts';
+import { isTransient } from '#shared/base/retry.ts';
+import type { Connection } from '#shared/rpc/connection.ts';
 import { isForeign, isOtherRole } from './errors.ts';
 import type { ClientError } from './errors.ts';
 

@@ -1,17 +1,17 @@
 /** Injects faults into one role of a running cluster, for tests: add, list and heal. See proto/synod/v1/fault.proto. */
-import { DEFAULT_TIMING } from '../base/timing.ts';
-import { connect } from '../rpc/connection.ts';
-import type { Connection } from '../rpc/connection.ts';
-import { readFault, writeFault } from '../wire/codec/fault.ts';
-import type { Fault } from '../wire/codec/fault.ts';
-import { FaultServiceService } from '../wire/gen/synod/v1/fault_service.ts';
+import { DEFAULT_TIMING } from '#shared/base/timing.ts';
+import { connect } from '#shared/rpc/connection.ts';
+import type { Connection } from '#shared/rpc/connection.ts';
+import { readFault, writeFault } from '#shared/wire/codec/fault.ts';
+import type { Fault } from '#shared/wire/codec/fault.ts';
+import { FaultServiceService } from '#shared/wire/gen/synod/v1/fault_service.ts';
 import { clientHeader } from './client.ts';
 import { errorReader } from './errors.ts';
 import { asOperator } from './local-clusters.ts';
 import { securedBy } from './tls.ts';
 import type { TlsFiles } from './tls.ts';
 
-export type { Fault, FaultAction, FaultDirection, FaultPeer } from '../wire/codec/fault.ts';
+export type { Fault, FaultAction, FaultDirection, FaultPeer } from '#shared/wire/codec/fault.ts';
 
 /** A fault to inject. By default, the member generates its id, and it lasts until it is healed. */
 export type NewFault = Pick<Fault, 'action' | 'peers' | 'direction'> & Partial<Pick<Fault, 'id' | 'forMs'>>;

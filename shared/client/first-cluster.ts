@@ -4,11 +4,11 @@
  */
 import { InterceptingCall, Metadata, status } from '@grpc/grpc-js';
 import type { InterceptingListener, Interceptor, StatusObject } from '@grpc/grpc-js';
-import { shortened } from '../base/errors.ts';
-import type { Reason } from '../base/reasons.ts';
-import type { Header } from '../wire/gen/synod/v1/common.ts';
-import { LearnerServiceService } from '../wire/gen/synod/v1/learner_service.ts';
-import { CLUSTER_HEADER, OUTCOME_TRAILER, REASON_TRAILER } from '../wire/status.ts';
+import { shortened } from '#shared/base/errors.ts';
+import type { Reason } from '#shared/base/reasons.ts';
+import type { Header } from '#shared/wire/gen/synod/v1/common.ts';
+import { LearnerServiceService } from '#shared/wire/gen/synod/v1/learner_service.ts';
+import { CLUSTER_HEADER, OUTCOME_TRAILER, REASON_TRAILER } from '#shared/wire/status.ts';
 import type { MemberConnectOptions } from './routes.ts';
 
 /**

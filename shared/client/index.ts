@@ -1,5 +1,5 @@
 /** `synod/client`. Everything exported here is public API, and is documented in docs/reference/package.md. */
-export type { Reason } from '../base/reasons.ts';
+export type { Reason } from '#shared/base/reasons.ts';
 export { connect, SynodClient } from './client.ts';
 export { ClientError, CompactedError } from './errors.ts';
 export { ProposeStream } from './propose-stream.ts';

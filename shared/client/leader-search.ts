@@ -3,16 +3,16 @@
  * host that vanishes closes no connection, and a busy proposer is silent too. So the stream or call stays where it is
  * until another proposer turns out to lead the log. The search only asks for the leader, and proposes nothing.
  */
-import { DEFAULT_TIMING } from '../base/timing.ts';
-import { sleep } from '../base/retry.ts';
-import { CLIENT_KEY_BYTES } from '../machine/client-id.ts';
-import { realClock } from '../process/clock.ts';
-import type { Connection } from '../rpc/connection.ts';
-import type { Header } from '../wire/gen/synod/v1/common.ts';
-import { Protocol } from '../wire/gen/synod/v1/proposer.ts';
-import type { ProposeStreamWelcome } from '../wire/gen/synod/v1/proposer.ts';
-import { ProposerServiceService } from '../wire/gen/synod/v1/proposer_service.ts';
-import type { ProposeStreamResponse } from '../wire/gen/synod/v1/proposer_service.ts';
+import { DEFAULT_TIMING } from '#shared/base/timing.ts';
+import { sleep } from '#shared/base/retry.ts';
+import { CLIENT_KEY_BYTES } from '#shared/machine/client-id.ts';
+import { realClock } from '#shared/process/clock.ts';
+import type { Connection } from '#shared/rpc/connection.ts';
+import type { Header } from '#shared/wire/gen/synod/v1/common.ts';
+import { Protocol } from '#shared/wire/gen/synod/v1/proposer.ts';
+import type { ProposeStreamWelcome } from '#shared/wire/gen/synod/v1/proposer.ts';
+import { ProposerServiceService } from '#shared/wire/gen/synod/v1/proposer_service.ts';
+import type { ProposeStreamResponse } from '#shared/wire/gen/synod/v1/proposer_service.ts';
 import { ClientError, onEnd } from './errors.ts';
 import type { Routes } from './routes.ts';
 

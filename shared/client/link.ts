@@ -3,9 +3,9 @@
  * balancer, which chooses a learner for each connection. If the learner behind the first connection vanishes or cannot
  * serve, the second one may reach another.
  */
-import { DEFAULT_TIMING } from '../base/timing.ts';
-import type { Connection } from '../rpc/connection.ts';
-import type { Clock } from '../base/clock.ts';
+import { DEFAULT_TIMING } from '#shared/base/timing.ts';
+import type { Connection } from '#shared/rpc/connection.ts';
+import type { Clock } from '#shared/base/clock.ts';
 import type { ClientError } from './errors.ts';
 
 /**

@@ -7,8 +7,8 @@ import { randomUUID } from 'node:crypto';
 import { lstatSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { showSecrets } from '../rpc/keyring.ts';
-import { removeFile } from '../process/files.ts';
+import { showSecrets } from '#shared/rpc/keyring.ts';
+import { removeFile } from '#shared/process/files.ts';
 
 /** The file name of a note, which includes the id of the process that wrote it. */
 const NOTE = /^synod-cluster\.([1-9]\d*)\./;

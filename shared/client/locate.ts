@@ -2,8 +2,8 @@
  * The flags and environment variables that name a cluster: which of them wins, and how their values are parsed. The
  * client, synodctl and the console all use these rules. An invalid value throws a UsageError that names its setting.
  */
-import { UsageError } from '../base/usage.ts';
-import { parseHostPort } from '../process/config/values.ts';
+import { UsageError } from '#shared/base/usage.ts';
+import { parseHostPort } from '#shared/process/config/values.ts';
 import { DEFAULT_PORT_BASE, ROLES } from './local-ports.ts';
 import type { RoleName } from './local-ports.ts';
 import type { TlsFiles } from './tls.ts';

@@ -1,5 +1,5 @@
 /** Calls to proposers and learners: which member each attempt goes to, and which errors are worth another attempt. */
-import type { Failure } from '../base/retry.ts';
+import type { Failure } from '#shared/base/retry.ts';
 import { abortedError, asClientError, closedError, isForeign, isOtherCluster } from './errors.ts';
 import type { ClientError } from './errors.ts';
 import type { Failures } from './failures.ts';

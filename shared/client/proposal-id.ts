@@ -1,5 +1,5 @@
 /** The id of a proposal as text: `CLIENT:SESSION:SEQUENCE`, or `CLIENT` for a decree. */
-import { CLIENT_KEY_BYTES, clientIdOf } from '../machine/client-id.ts';
+import { CLIENT_KEY_BYTES, clientIdOf } from '#shared/machine/client-id.ts';
 import type { ProposalId } from './types.ts';
 
 /**

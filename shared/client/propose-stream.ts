@@ -5,27 +5,27 @@
  * of writing. If the session expires, values that did not take effect in it are sent in a new one.
  */
 import type { ClientDuplexStream } from '@grpc/grpc-js';
-import { SESSION_OVER } from '../base/errors.ts';
-import type { Outcome } from '../base/errors.ts';
-import { LIMITS } from '../base/limits.ts';
-import { parseReason } from '../base/reasons.ts';
-import { isTransient } from '../base/retry.ts';
-import { clientIdOf } from '../machine/client-id.ts';
-import { realClock } from '../process/clock.ts';
-import type { Connection } from '../rpc/connection.ts';
-import { readBallot } from '../wire/codec/fields.ts';
-import { Outcome as WireOutcome } from '../wire/gen/synod/v1/common.ts';
-import type { Header } from '../wire/gen/synod/v1/common.ts';
-import { Protocol } from '../wire/gen/synod/v1/proposer.ts';
+import { SESSION_OVER } from '#shared/base/errors.ts';
+import type { Outcome } from '#shared/base/errors.ts';
+import { LIMITS } from '#shared/base/limits.ts';
+import { parseReason } from '#shared/base/reasons.ts';
+import { isTransient } from '#shared/base/retry.ts';
+import { clientIdOf } from '#shared/machine/client-id.ts';
+import { realClock } from '#shared/process/clock.ts';
+import type { Connection } from '#shared/rpc/connection.ts';
+import { readBallot } from '#shared/wire/codec/fields.ts';
+import { Outcome as WireOutcome } from '#shared/wire/gen/synod/v1/common.ts';
+import type { Header } from '#shared/wire/gen/synod/v1/common.ts';
+import { Protocol } from '#shared/wire/gen/synod/v1/proposer.ts';
 import type {
   ProposalsChosen,
   ProposalsRefused,
   ProposeStreamHello,
   ProposeStreamWelcome,
-} from '../wire/gen/synod/v1/proposer.ts';
-import { ProposerServiceService } from '../wire/gen/synod/v1/proposer_service.ts';
-import type { ProposeStreamRequest, ProposeStreamResponse } from '../wire/gen/synod/v1/proposer_service.ts';
-import { codeOf } from '../wire/status.ts';
+} from '#shared/wire/gen/synod/v1/proposer.ts';
+import { ProposerServiceService } from '#shared/wire/gen/synod/v1/proposer_service.ts';
+import type { ProposeStreamRequest, ProposeStreamResponse } from '#shared/wire/gen/synod/v1/proposer_service.ts';
+import { codeOf } from '#shared/wire/status.ts';
 import { encodePayload } from './arguments.ts';
 import { readKnownProgress } from './entries.ts';
 import { ClientError, asClientError, closedError, isForeign, isOtherCluster, onEnd } from './errors.ts';

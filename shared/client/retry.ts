@@ -2,15 +2,15 @@
  * The loop behind every call of the client, to a proposer, a learner or a store. It decides how much time each attempt
  * gets, and keeps the outcome of all attempts. A `Target` chooses the connection and judges the errors.
  */
-import { Backoff } from '../base/backoff.ts';
-import type { Permit } from '../base/budget.ts';
-import type { Clock, Random } from '../base/clock.ts';
-import { retry } from '../base/retry.ts';
-import type { Failure, RetryOptions } from '../base/retry.ts';
-import { DEFAULT_TIMING } from '../base/timing.ts';
-import type { RoundTrip } from '../base/timing.ts';
-import { realClock, realRandom } from '../process/clock.ts';
-import type { Connection } from '../rpc/connection.ts';
+import { Backoff } from '#shared/base/backoff.ts';
+import type { Permit } from '#shared/base/budget.ts';
+import type { Clock, Random } from '#shared/base/clock.ts';
+import { retry } from '#shared/base/retry.ts';
+import type { Failure, RetryOptions } from '#shared/base/retry.ts';
+import { DEFAULT_TIMING } from '#shared/base/timing.ts';
+import type { RoundTrip } from '#shared/base/timing.ts';
+import { realClock, realRandom } from '#shared/process/clock.ts';
+import type { Connection } from '#shared/rpc/connection.ts';
 import { asClientError } from './errors.ts';
 import type { ClientError } from './errors.ts';
 import { Failures } from './failures.ts';

@@ -1,14 +1,14 @@
 /** Keeps the connections to the members of one role, and chooses which member gets the next request. */
 import { setMaxListeners } from 'node:events';
-import { DEFAULT_TIMING } from '../base/timing.ts';
-import { SynodError, hasReason } from '../base/errors.ts';
-import { realClock } from '../process/clock.ts';
-import { parseHostPort } from '../process/config/values.ts';
-import { connect } from '../rpc/connection.ts';
-import type { Connection, ConnectOptions } from '../rpc/connection.ts';
-import { FOR_VALUES } from '../rpc/tuning.ts';
-import type { ChannelTuning } from '../rpc/tuning.ts';
-import type { Clock } from '../base/clock.ts';
+import { DEFAULT_TIMING } from '#shared/base/timing.ts';
+import { SynodError, hasReason } from '#shared/base/errors.ts';
+import { realClock } from '#shared/process/clock.ts';
+import { parseHostPort } from '#shared/process/config/values.ts';
+import { connect } from '#shared/rpc/connection.ts';
+import type { Connection, ConnectOptions } from '#shared/rpc/connection.ts';
+import { FOR_VALUES } from '#shared/rpc/tuning.ts';
+import type { ChannelTuning } from '#shared/rpc/tuning.ts';
+import type { Clock } from '#shared/base/clock.ts';
 import { ClientError, errorReader, isForeign, isOtherRole } from './errors.ts';
 import { Link } from './link.ts';
 import { within } from './waiting.ts';

@@ -4,10 +4,10 @@
  * window above it.
  */
 import { randomBytes } from 'node:crypto';
-import { assert } from '../base/assert.ts';
-import { messageOf } from '../base/errors.ts';
-import { LIMITS } from '../base/limits.ts';
-import { CLIENT_KEY_BYTES } from '../machine/client-id.ts';
+import { assert } from '#shared/base/assert.ts';
+import { messageOf } from '#shared/base/errors.ts';
+import { LIMITS } from '#shared/base/limits.ts';
+import { CLIENT_KEY_BYTES } from '#shared/machine/client-id.ts';
 import { ClientError, abortedError } from './errors.ts';
 import { OutOfTime, Waiters } from './waiting.ts';
 import type { Deadline } from './waiting.ts';

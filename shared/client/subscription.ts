@@ -1,14 +1,14 @@
 /** A subscription that survives failures: it continues at another learner, and never returns a slot twice. */
 import type { ClientReadableStream } from '@grpc/grpc-js';
-import { realClock, realRandom } from '../process/clock.ts';
-import { Backoff } from '../base/backoff.ts';
-import { sleep } from '../base/retry.ts';
-import { DEFAULT_TIMING } from '../base/timing.ts';
-import type { Connection } from '../rpc/connection.ts';
-import type { Clock, Random } from '../base/clock.ts';
-import type { Header } from '../wire/gen/synod/v1/common.ts';
-import { LearnerServiceService } from '../wire/gen/synod/v1/learner_service.ts';
-import type { SubscribeResponse } from '../wire/gen/synod/v1/learner_service.ts';
+import { realClock, realRandom } from '#shared/process/clock.ts';
+import { Backoff } from '#shared/base/backoff.ts';
+import { sleep } from '#shared/base/retry.ts';
+import { DEFAULT_TIMING } from '#shared/base/timing.ts';
+import type { Connection } from '#shared/rpc/connection.ts';
+import type { Clock, Random } from '#shared/base/clock.ts';
+import type { Header } from '#shared/wire/gen/synod/v1/common.ts';
+import { LearnerServiceService } from '#shared/wire/gen/synod/v1/learner_service.ts';
+import type { SubscribeResponse } from '#shared/wire/gen/synod/v1/learner_service.ts';
 import { readEntry } from './entries.ts';
 import { asClientError, closedError, isOtherCluster, messagesOf } from './errors.ts';
 import type { ClientError } from './errors.ts';

@@ -2,10 +2,10 @@
 import { checkServerIdentity } from 'node:tls';
 import type { PeerCertificate } from 'node:tls';
 import type { ChannelCredentials } from '@grpc/grpc-js';
-import { Certificates } from '../rpc/tls/certificates.ts';
-import { RenewedCredentials } from '../rpc/tls/credentials.ts';
-import type { Secured } from '../rpc/connection.ts';
-import type { MemberRole } from '../rpc/membership.ts';
+import { Certificates } from '#shared/rpc/tls/certificates.ts';
+import { RenewedCredentials } from '#shared/rpc/tls/credentials.ts';
+import type { Secured } from '#shared/rpc/connection.ts';
+import type { MemberRole } from '#shared/rpc/membership.ts';
 
 /** PEM files. They are read again while the program runs, so certificates can be renewed. */
 export interface TlsFiles {

@@ -2,9 +2,9 @@
  * Merges the events of several members into one order. The events of each member keep their order, and no message is
  * received before it was sent, even if the machines' clocks disagree. Apart from that, events are ordered by time.
  */
-import { Fifo } from '../base/fifo.ts';
-import type { Ballot } from '../paxos/ballot.ts';
-import type { TraceEvent, TraceMember } from '../wire/codec/trace.ts';
+import { Fifo } from '#shared/base/fifo.ts';
+import type { Ballot } from '#shared/paxos/ballot.ts';
+import type { TraceEvent, TraceMember } from '#shared/wire/codec/trace.ts';
 
 /** An event and the member that it comes from. */
 export type Traced = TraceEvent & {

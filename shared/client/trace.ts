@@ -1,16 +1,16 @@
 /** Follows the events of a running cluster. proto/synod/v1/trace.proto explains each event. */
 import { setMaxListeners } from 'node:events';
-import { messageOf } from '../base/errors.ts';
-import { realClock, realRandom } from '../process/clock.ts';
-import { Backoff } from '../base/backoff.ts';
-import { isTransient, sleep } from '../base/retry.ts';
-import { DEFAULT_TIMING } from '../base/timing.ts';
-import { connect } from '../rpc/connection.ts';
-import { readEnum } from '../wire/codec/fields.ts';
-import { readTraceEvent, writeProposal } from '../wire/codec/trace.ts';
-import type { ProposalId, TraceMember } from '../wire/codec/trace.ts';
-import { TraceServiceService } from '../wire/gen/synod/v1/trace_service.ts';
-import type { TraceServiceFollowResponse } from '../wire/gen/synod/v1/trace_service.ts';
+import { messageOf } from '#shared/base/errors.ts';
+import { realClock, realRandom } from '#shared/process/clock.ts';
+import { Backoff } from '#shared/base/backoff.ts';
+import { isTransient, sleep } from '#shared/base/retry.ts';
+import { DEFAULT_TIMING } from '#shared/base/timing.ts';
+import { connect } from '#shared/rpc/connection.ts';
+import { readEnum } from '#shared/wire/codec/fields.ts';
+import { readTraceEvent, writeProposal } from '#shared/wire/codec/trace.ts';
+import type { ProposalId, TraceMember } from '#shared/wire/codec/trace.ts';
+import { TraceServiceService } from '#shared/wire/gen/synod/v1/trace_service.ts';
+import type { TraceServiceFollowResponse } from '#shared/wire/gen/synod/v1/trace_service.ts';
 import { CALLBACK, COUNT, FILES, FLAG, PROPOSAL, SIGNAL, TEXT, checkOptions } from './arguments.ts';
 import type { Kinds } from './arguments.ts';
 import { securedBy } from './tls.ts';
@@ -24,7 +24,14 @@ import { Waiters, within } from './waiting.ts';
 
 export { memberName, memberShort, TraceMerger } from './trace-merge.ts';
 export type { Traced } from './trace-merge.ts';
-export type { ProposalId, TracedVotes, TraceEvent, TraceKind, TraceMember, TraceMessage } from '../wire/codec/trace.ts';
+export type {
+  ProposalId,
+  TracedVotes,
+  TraceEvent,
+  TraceKind,
+  TraceMember,
+  TraceMessage,
+} from '#shared/wire/codec/trace.ts';
 
 /** The time limit for connecting, in milliseconds, if looking up the name is slow. */
 const LOOK_UP_MS_MAX = 30_000;

@@ -1,12 +1,12 @@
 /** The options and results of the client. */
-import type { ProposalId } from '../wire/codec/trace.ts';
-import type { Outcome } from '../base/errors.ts';
-import type { Ballot } from '../paxos/ballot.ts';
-import type { Progress as Told } from '../paxos/peers.ts';
+import type { ProposalId } from '#shared/wire/codec/trace.ts';
+import type { Outcome } from '#shared/base/errors.ts';
+import type { Ballot } from '#shared/paxos/ballot.ts';
+import type { Progress as Told } from '#shared/paxos/peers.ts';
 import type { ClientError } from './errors.ts';
 import type { TlsFiles } from './tls.ts';
 
-export type { Ballot } from '../paxos/ballot.ts';
+export type { Ballot } from '#shared/paxos/ballot.ts';
 
 /**
  * The options of `connect`. Without `proposers`, `learners` and `stores`, the addresses and TLS files come from the
@@ -161,7 +161,7 @@ export interface ProposeOptions extends ProgressOptions, RequestOptions {
 }
 
 /** Identifies a proposal, in all its retries, in traces and in the history of proposers. */
-export type { ProposalId } from '../wire/codec/trace.ts';
+export type { ProposalId } from '#shared/wire/codec/trace.ts';
 
 /** Where a proposal was chosen. */
 export interface Proposed {

@@ -1,8 +1,8 @@
 /**
  * Keeps the proposals of a stream that have no answer yet, by sequence number, and builds the messages that send them.
  */
-import { LIMITS } from '../base/limits.ts';
-import type { Proposals } from '../wire/gen/synod/v1/proposer.ts';
+import { LIMITS } from '#shared/base/limits.ts';
+import type { Proposals } from '#shared/wire/gen/synod/v1/proposer.ts';
 import type { ClientError } from './errors.ts';
 import type { ProposalId, Proposed, StreamAnswer } from './types.ts';
 import { WINDOW_BYTES } from './window.ts';

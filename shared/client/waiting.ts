@@ -1,5 +1,5 @@
 /** Helpers for waits that happen before a request is sent. A timeout or an abort rejects them with outcome none. */
-import { realClock } from '../process/clock.ts';
+import { realClock } from '#shared/process/clock.ts';
 import { ClientError, abortedError } from './errors.ts';
 
 /** The signal and the timeout that can end a wait early. */

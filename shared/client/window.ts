@@ -3,9 +3,9 @@
  * values were sent at once, none would arrive in time. Each call takes a permit, and waiting logs are served round
  * robin.
  */
-import { Budget } from '../base/budget.ts';
-import type { Permit } from '../base/budget.ts';
-import { DEFAULT_TIMING, RoundTrip } from '../base/timing.ts';
+import { Budget } from '#shared/base/budget.ts';
+import type { Permit } from '#shared/base/budget.ts';
+import { DEFAULT_TIMING, RoundTrip } from '#shared/base/timing.ts';
 import { waitFor } from './waiting.ts';
 import type { Limit } from './waiting.ts';
 

@@ -3,19 +3,19 @@
  * function.
  */
 import type { z } from 'zod';
-import { packageFile } from '../process/package-files.ts';
-import { SynodError, messageOf } from '../base/errors.ts';
-import { isDenied } from '../base/disk.ts';
-import type { Log } from '../base/log.ts';
+import { packageFile } from '#shared/process/package-files.ts';
+import { SynodError, messageOf } from '#shared/base/errors.ts';
+import { isDenied } from '#shared/base/disk.ts';
+import type { Log } from '#shared/base/log.ts';
 import type { commonSettings } from './settings.ts';
-import { loadConfig } from '../process/config/load.ts';
-import type { Loaded } from '../process/config/load.ts';
+import { loadConfig } from '#shared/process/config/load.ts';
+import type { Loaded } from '#shared/process/config/load.ts';
 import type { RolePorts, RunningRole } from './host.ts';
-import { tuneEngine } from '../process/engine.ts';
-import { EXIT, exitProcess, leaveReason, Lifecycle } from '../process/lifecycle.ts';
-import { isLoopback } from '../rpc/loopback.ts';
-import { createLogger } from '../process/telemetry/logger.ts';
-import { queueDirectWrites, standardError, standardOutput } from '../process/telemetry/output.ts';
+import { tuneEngine } from '#shared/process/engine.ts';
+import { EXIT, exitProcess, leaveReason, Lifecycle } from '#shared/process/lifecycle.ts';
+import { isLoopback } from '#shared/rpc/loopback.ts';
+import { createLogger } from '#shared/process/telemetry/logger.ts';
+import { queueDirectWrites, standardError, standardOutput } from '#shared/process/telemetry/output.ts';
 
 type RoleSettings = z.ZodObject<typeof commonSettings>;
 

@@ -5,29 +5,29 @@
  * A stream to a member begins with a hello, and the member responds with a welcome that contains its role and id. If a
  * different member responds, the address is wrong, and the messages on that stream are ignored.
  */
-import { SynodError, messageOf } from '../base/errors.ts';
-import type { Clock } from '../base/clock.ts';
-import type { Log } from '../base/log.ts';
-import { writeHeader, writeRole } from '../wire/codec/header.ts';
-import type { Header } from '../wire/codec/header.ts';
-import { encodePulse } from '../wire/codec/pulse.ts';
-import type { pulseOf } from '../wire/codec/pulse.ts';
-import { AcceptorServiceService } from '../wire/gen/synod/v1/acceptor_service.ts';
-import type { Link } from '../wire/gen/synod/v1/common.ts';
-import { LearnerServiceService } from '../wire/gen/synod/v1/learner_service.ts';
-import { ProposerServiceService } from '../wire/gen/synod/v1/proposer_service.ts';
+import { SynodError, messageOf } from '#shared/base/errors.ts';
+import type { Clock } from '#shared/base/clock.ts';
+import type { Log } from '#shared/base/log.ts';
+import { writeHeader, writeRole } from '#shared/wire/codec/header.ts';
+import type { Header } from '#shared/wire/codec/header.ts';
+import { encodePulse } from '#shared/wire/codec/pulse.ts';
+import type { pulseOf } from '#shared/wire/codec/pulse.ts';
+import { AcceptorServiceService } from '#shared/wire/gen/synod/v1/acceptor_service.ts';
+import type { Link } from '#shared/wire/gen/synod/v1/common.ts';
+import { LearnerServiceService } from '#shared/wire/gen/synod/v1/learner_service.ts';
+import { ProposerServiceService } from '#shared/wire/gen/synod/v1/proposer_service.ts';
 import type { StatusSource, MemberStatus } from './discovery/arrival.ts';
-import type { Faults } from '../rpc/faults/faults.ts';
-import { errorReader } from '../rpc/call-error.ts';
-import { Channel } from '../rpc/link/channel.ts';
-import type { ChannelTuning } from '../rpc/tuning.ts';
-import type { Membership, MemberRole } from '../rpc/membership.ts';
-import { PersistentStream } from '../rpc/link/persistent-stream.ts';
-import type { PersistentStreamOptions } from '../rpc/link/persistent-stream.ts';
-import { DEFAULT_TIMING } from '../base/timing.ts';
-import type { Timing } from '../base/timing.ts';
+import type { Faults } from '#shared/rpc/faults/faults.ts';
+import { errorReader } from '#shared/rpc/call-error.ts';
+import { Channel } from '#shared/rpc/link/channel.ts';
+import type { ChannelTuning } from '#shared/rpc/tuning.ts';
+import type { Membership, MemberRole } from '#shared/rpc/membership.ts';
+import { PersistentStream } from '#shared/rpc/link/persistent-stream.ts';
+import type { PersistentStreamOptions } from '#shared/rpc/link/persistent-stream.ts';
+import { DEFAULT_TIMING } from '#shared/base/timing.ts';
+import type { Timing } from '#shared/base/timing.ts';
 
-export type { MemberRole } from '../rpc/membership.ts';
+export type { MemberRole } from '#shared/rpc/membership.ts';
 
 export interface MemberPorts {
   /** The identity of this process. */

@@ -2,14 +2,14 @@
  * R17: before the set of acceptors changes, checks that a proposer or learner can reach a new acceptor, using the
  * address and credentials that it would use afterwards.
  */
-import { messageOf, SynodError } from '../base/errors.ts';
-import { addressesOf } from '../membership/configuration.ts';
-import { readMember } from '../wire/codec/configuration.ts';
-import { AcceptorServiceService } from '../wire/gen/synod/v1/acceptor_service.ts';
-import type { ConfigurationMember } from '../wire/gen/synod/v1/configuration.ts';
+import { messageOf, SynodError } from '#shared/base/errors.ts';
+import { addressesOf } from '#shared/membership/configuration.ts';
+import { readMember } from '#shared/wire/codec/configuration.ts';
+import { AcceptorServiceService } from '#shared/wire/gen/synod/v1/acceptor_service.ts';
+import type { ConfigurationMember } from '#shared/wire/gen/synod/v1/configuration.ts';
 import { Member } from './member.ts';
 import type { MemberPorts } from './member.ts';
-import { DEFAULT_TIMING } from '../base/timing.ts';
+import { DEFAULT_TIMING } from '#shared/base/timing.ts';
 
 /**
  * R14: maximum number of concurrent probes, since each opens a connection. A change needs one probe for each new

@@ -3,10 +3,10 @@ import { hash } from 'node:crypto';
 import { readFileSync, realpathSync } from 'node:fs';
 import { pathToFileURL } from 'node:url';
 import { inspect } from 'node:util';
-import { SynodError, messageOf } from '../base/errors.ts';
-import { MODULES } from '../process/lifecycle.ts';
-import { MACHINES } from '../machine/machines.ts';
-import type { StateMachine } from '../machine/state-machine.ts';
+import { SynodError, messageOf } from '#shared/base/errors.ts';
+import { MODULES } from '#shared/process/lifecycle.ts';
+import { MACHINES } from '#shared/machine/machines.ts';
+import type { StateMachine } from '#shared/machine/state-machine.ts';
 
 const NAME = /^[a-z][a-z0-9-]{0,62}$/;
 const VERSION_MAX = 2 ** 31;

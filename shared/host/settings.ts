@@ -1,10 +1,10 @@
 /** The settings that several roles share, defined once so that their names and help texts are the same everywhere. */
-import { messageOf } from '../base/errors.ts';
-import { ZONE_FORM, ZONE_NAME } from '../membership/member-list.ts';
-import { QUORUM_FORMS, isQuorumSetting, quorumSystem } from '../paxos/quorum/setting.ts';
-import { ID_MAX } from '../process/config/values.ts';
-import { isSecret } from '../rpc/membership-secret.ts';
-import type { HostPort } from '../process/config/values.ts';
+import { messageOf } from '#shared/base/errors.ts';
+import { ZONE_FORM, ZONE_NAME } from '#shared/membership/member-list.ts';
+import { QUORUM_FORMS, isQuorumSetting, quorumSystem } from '#shared/paxos/quorum/setting.ts';
+import { ID_MAX } from '#shared/process/config/values.ts';
+import { isSecret } from '#shared/rpc/membership-secret.ts';
+import type { HostPort } from '#shared/process/config/values.ts';
 import {
   choice,
   duration,
@@ -19,9 +19,9 @@ import {
   size,
   text,
   yesNo,
-} from '../process/config/values.ts';
-import { SERVER_LIMITS } from '../rpc/server/limits.ts';
-import { SPIFFE_IDS, isIdForm } from '../rpc/tls/identity.ts';
+} from '#shared/process/config/values.ts';
+import { SERVER_LIMITS } from '#shared/rpc/server/limits.ts';
+import { SPIFFE_IDS, isIdForm } from '#shared/rpc/tls/identity.ts';
 
 const file = (describe: string) => optional(text({ describe, form: 'FILE' }));
 

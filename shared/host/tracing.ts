@@ -4,33 +4,33 @@
  * queue fills up and events are dropped; the role is never blocked.
  */
 import { randomInt } from 'node:crypto';
-import { SynodError } from '../base/errors.ts';
-import type { Clock } from '../base/clock.ts';
-import { LIMITS } from '../base/limits.ts';
-import type { Log } from '../base/log.ts';
-import { isUsersLog } from '../trace/recent.ts';
-import type { RecentStep } from '../trace/recent.ts';
-import { noteDraft } from '../trace/role-trace.ts';
-import { Tracer, eventOf } from '../trace/tracer.ts';
-import type { TraceQueue } from '../trace/tracer.ts';
-import { ANY_ROLE, checkHeader, readClientHeader, writeRole } from '../wire/codec/header.ts';
-import type { Header } from '../wire/codec/header.ts';
-import { TRACE_LIMITS, readFollow, writeTraceEvent } from '../wire/codec/trace.ts';
-import { TraceServiceService } from '../wire/gen/synod/v1/trace_service.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import type { Clock } from '#shared/base/clock.ts';
+import { LIMITS } from '#shared/base/limits.ts';
+import type { Log } from '#shared/base/log.ts';
+import { isUsersLog } from '#shared/trace/recent.ts';
+import type { RecentStep } from '#shared/trace/recent.ts';
+import { noteDraft } from '#shared/trace/role-trace.ts';
+import { Tracer, eventOf } from '#shared/trace/tracer.ts';
+import type { TraceQueue } from '#shared/trace/tracer.ts';
+import { ANY_ROLE, checkHeader, readClientHeader, writeRole } from '#shared/wire/codec/header.ts';
+import type { Header } from '#shared/wire/codec/header.ts';
+import { TRACE_LIMITS, readFollow, writeTraceEvent } from '#shared/wire/codec/trace.ts';
+import { TraceServiceService } from '#shared/wire/gen/synod/v1/trace_service.ts';
 import type {
   TraceServiceFollowRequest,
   TraceServiceFollowResponse,
   TraceServiceRecentRequest,
   TraceServiceRecentResponse,
   TraceStep,
-} from '../wire/gen/synod/v1/trace_service.ts';
-import { served } from '../wire/raw.ts';
-import { realClock } from '../process/clock.ts';
-import { service } from '../rpc/methods.ts';
-import type { ServedService } from '../rpc/methods.ts';
-import type { Metrics } from '../process/telemetry/metrics.ts';
-import { isOperator } from '../wire/rights.ts';
-import type { Call, Stream } from '../wire/calls.ts';
+} from '#shared/wire/gen/synod/v1/trace_service.ts';
+import { served } from '#shared/wire/raw.ts';
+import { realClock } from '#shared/process/clock.ts';
+import { service } from '#shared/rpc/methods.ts';
+import type { ServedService } from '#shared/rpc/methods.ts';
+import type { Metrics } from '#shared/process/telemetry/metrics.ts';
+import { isOperator } from '#shared/wire/rights.ts';
+import type { Call, Stream } from '#shared/wire/calls.ts';
 
 export interface TracingOptions {
   readonly self: Header;

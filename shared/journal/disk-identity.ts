@@ -3,12 +3,12 @@
  * every start, so that no process runs on another member's disk, or on a disk that has lost its journal.
  */
 import { crc32 } from 'node:zlib';
-import { SynodError } from '../base/errors.ts';
-import { isSystemFile } from '../base/system-files.ts';
-import { decodeText } from '../base/text.ts';
-import { REPLACE_DISK } from '../membership/refusals.ts';
-import { diskErrorCode, isShortage } from '../base/disk.ts';
-import type { Disk } from '../base/disk.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import { isSystemFile } from '#shared/base/system-files.ts';
+import { decodeText } from '#shared/base/text.ts';
+import { REPLACE_DISK } from '#shared/membership/refusals.ts';
+import { diskErrorCode, isShortage } from '#shared/base/disk.ts';
+import type { Disk } from '#shared/base/disk.ts';
 import { journalOf } from './parts.ts';
 import { replaceFile } from './small-file.ts';
 

@@ -3,9 +3,9 @@
  * one (R6). Entries appended in the meantime go into the next record together (group commit), so one fdatasync serves
  * them all and no timer is needed.
  */
-import { SynodError, messageOf } from '../base/errors.ts';
-import type { Disk } from '../base/disk.ts';
-import { isShortage } from '../base/disk.ts';
+import { SynodError, messageOf } from '#shared/base/errors.ts';
+import type { Disk } from '#shared/base/disk.ts';
+import { isShortage } from '#shared/base/disk.ts';
 import type { Journal } from './port.ts';
 import { fetchedWith, readEntries } from './read.ts';
 import type { JournalOptions } from './options.ts';

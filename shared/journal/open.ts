@@ -2,9 +2,9 @@
  * Opens a journal and recovers from a crash: scans all segments, classifies the tail, and rewrites the last record if
  * it may not be durable (R6).
  */
-import { SynodError, messageOf } from '../base/errors.ts';
-import type { Disk } from '../base/disk.ts';
-import { isShortage } from '../base/disk.ts';
+import { SynodError, messageOf } from '#shared/base/errors.ts';
+import type { Disk } from '#shared/base/disk.ts';
+import { isShortage } from '#shared/base/disk.ts';
 import type { Journal } from './port.ts';
 import { SegmentedJournal } from './journal.ts';
 import type { JournalOptions } from './options.ts';

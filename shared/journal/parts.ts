@@ -5,8 +5,8 @@
  *   0000000000.seg  roster                                    the first configuration
  *   configuration-2.0000000000.seg  configuration-2.roster    the second
  */
-import type { ConfigurationState } from '../membership/successor.ts';
-import type { Disk } from '../base/disk.ts';
+import type { ConfigurationState } from '#shared/membership/successor.ts';
+import type { Disk } from '#shared/base/disk.ts';
 import { isTemporary, segmentNumber } from './segment.ts';
 import { dumpJournal } from './verify.ts';
 

@@ -1,6 +1,6 @@
 /** Reads entries while the journal continues to write and trim. */
-import { SynodError } from '../base/errors.ts';
-import { partitionPoint } from '../base/search.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import { partitionPoint } from '#shared/base/search.ts';
 import { eachEntry, HEADER, payloadIsWhole, readHeader, recordBytes } from './record.ts';
 import { Window } from './scan.ts';
 import { closedError } from './segment.ts';

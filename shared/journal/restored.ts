@@ -3,13 +3,13 @@
  * every log, the disk looks as if it had promised a ballot above zero and trimmed all slots, whose values the restored
  * learner holds. So none of those slots can be decided again (R10).
  */
-import { assert } from '../base/assert.ts';
-import { tombstonePages } from '../base/tombstone.ts';
-import { CLASSIC, type Ballot } from '../paxos/ballot.ts';
-import type { Disks, Remembered } from '../membership/introduction.ts';
-import type { Disk } from '../base/disk.ts';
+import { assert } from '#shared/base/assert.ts';
+import { tombstonePages } from '#shared/base/tombstone.ts';
+import { CLASSIC, type Ballot } from '#shared/paxos/ballot.ts';
+import type { Disks, Remembered } from '#shared/membership/introduction.ts';
+import type { Disk } from '#shared/base/disk.ts';
 import type { Journal } from './port.ts';
-import { encodeRecord } from '../wire/codec/record.ts';
+import { encodeRecord } from '#shared/wire/codec/record.ts';
 import { openJournal } from './open.ts';
 import { writeRoster } from './state-files.ts';
 import type { DiskOwner } from './disk-identity.ts';

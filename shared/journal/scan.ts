@@ -2,7 +2,7 @@
  * Scans segments record by record, verifies them, and determines how each ends. It is read-only, and is used at a start
  * and by `synodctl journal verify` and `dump`.
  */
-import type { Disk, DiskFile } from '../base/disk.ts';
+import type { Disk, DiskFile } from '#shared/base/disk.ts';
 import type { Header, RecordType } from './record.ts';
 import {
   entriesOf,

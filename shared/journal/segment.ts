@@ -3,9 +3,9 @@
  * synced, given its start record and head (a snapshot of the owner's state), synced again, and only then renamed. So a
  * visible segment always has an intact beginning, and a lack of space shows before any record depends on the file (R4).
  */
-import { SynodError } from '../base/errors.ts';
-import { decodeText } from '../base/text.ts';
-import type { Disk, DiskFile } from '../base/disk.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import { decodeText } from '#shared/base/text.ts';
+import type { Disk, DiskFile } from '#shared/base/disk.ts';
 import { align, patternBytes, patternWord, recordBytes, SECTOR, VERSION, writeRecord } from './record.ts';
 
 /** The owner of a journal. Every segment contains all three fields. */

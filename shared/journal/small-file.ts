@@ -7,10 +7,10 @@
  *   rest     the record
  */
 import { crc32 } from 'node:zlib';
-import { messageOf, SynodError } from '../base/errors.ts';
-import { REPLACE_DISK } from '../membership/refusals.ts';
-import { isShortage } from '../base/disk.ts';
-import type { Disk } from '../base/disk.ts';
+import { messageOf, SynodError } from '#shared/base/errors.ts';
+import { REPLACE_DISK } from '#shared/membership/refusals.ts';
+import { isShortage } from '#shared/base/disk.ts';
+import type { Disk } from '#shared/base/disk.ts';
 
 /** Maximum bytes read from a file. Even a roster of 65,535 acceptors is smaller. */
 const BYTES_MAX = 16 * 1024 * 1024;

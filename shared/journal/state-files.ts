@@ -2,17 +2,17 @@
  * The small files beside an acceptor's journal: the roster, with this acceptor's starts and its records of the others
  * (R5); the configurations (R17); and the marker of a refused disk.
  */
-import { SynodError } from '../base/errors.ts';
-import type { RosterState } from '../membership/introduction.ts';
-import { EMPTY_ROSTER_STATE } from '../membership/introduction.ts';
-import { REPLACE_DISK } from '../membership/refusals.ts';
-import type { Disk } from '../base/disk.ts';
-import { decodeRosterState, encodeRosterState } from '../wire/codec/introduction.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import type { RosterState } from '#shared/membership/introduction.ts';
+import { EMPTY_ROSTER_STATE } from '#shared/membership/introduction.ts';
+import { REPLACE_DISK } from '#shared/membership/refusals.ts';
+import type { Disk } from '#shared/base/disk.ts';
+import { decodeRosterState, encodeRosterState } from '#shared/wire/codec/introduction.ts';
 import { prefixOf } from './parts.ts';
 import { readSmallFile, writeSmallFile } from './small-file.ts';
-import { NO_CHANGE } from '../membership/successor.ts';
-import type { ConfigurationState } from '../membership/successor.ts';
-import { decodeConfigurationState, encodeConfigurationState } from '../wire/codec/configuration.ts';
+import { NO_CHANGE } from '#shared/membership/successor.ts';
+import type { ConfigurationState } from '#shared/membership/successor.ts';
+import { decodeConfigurationState, encodeConfigurationState } from '#shared/wire/codec/configuration.ts';
 
 const ROSTER = 'roster';
 

@@ -3,9 +3,9 @@
  * of the newest segment. Damage that is not provably a torn write is refused, because it may hide a promise or vote
  * that was already sent.
  */
-import { assertNever } from '../base/assert.ts';
-import { SynodError } from '../base/errors.ts';
-import { REPLACE_DISK } from '../membership/refusals.ts';
+import { assertNever } from '#shared/base/assert.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import { REPLACE_DISK } from '#shared/membership/refusals.ts';
 
 export type Verdict =
   /** The directory contained no journal, and a new one was created. */

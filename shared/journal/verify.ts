@@ -2,9 +2,9 @@
  * Reads a journal for `synodctl journal verify` and `dump`. It is read-only, and works while a running acceptor writes,
  * rotates and trims.
  */
-import { decodeText } from '../base/text.ts';
-import type { Disk } from '../base/disk.ts';
-import { diskErrorCode } from '../base/disk.ts';
+import { decodeText } from '#shared/base/text.ts';
+import type { Disk } from '#shared/base/disk.ts';
+import { diskErrorCode } from '#shared/base/disk.ts';
 import { eachEntry } from './record.ts';
 import type { Found } from './scan.ts';
 import { closeAll, scanJournal, tailVerdict } from './scan.ts';

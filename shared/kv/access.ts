@@ -1,7 +1,7 @@
 /** Permission checks for one caller of a store. While authentication is off, every check passes. */
-import { compareBytes } from '../base/batch.ts';
-import { Permission_Type } from '../wire/gen-store/etcd/auth.ts';
-import type { DeleteRangeRequest, PutRequest, TxnRequest } from '../wire/gen-store/etcd/rpc.ts';
+import { compareBytes } from '#shared/base/batch.ts';
+import { Permission_Type } from '#shared/wire/gen-store/etcd/auth.ts';
+import type { DeleteRangeRequest, PutRequest, TxnRequest } from '#shared/wire/gen-store/etcd/rpc.ts';
 import { boundsOf, keyToBytes, keyToText } from './bounds.ts';
 import { Refusal } from './errors.ts';
 import { unpackIds } from './leases.ts';

@@ -1,6 +1,6 @@
 /** Checks each change against the caller's permissions and the store's NOSPACE alarm. */
-import { AlarmRequest_AlarmAction } from '../wire/gen-store/etcd/rpc.ts';
-import type { RequestOp, TxnRequest } from '../wire/gen-store/etcd/rpc.ts';
+import { AlarmRequest_AlarmAction } from '#shared/wire/gen-store/etcd/rpc.ts';
+import type { RequestOp, TxnRequest } from '#shared/wire/gen-store/etcd/rpc.ts';
 import type { Access } from './access.ts';
 import type { Change } from './command.ts';
 import { Refusal } from './errors.ts';

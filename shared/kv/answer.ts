@@ -3,9 +3,9 @@
  * keys is first computed from the index. A short response is then encoded at once, and a long one piece by piece as the
  * client reads it. That works because a protobuf message is just the concatenation of its fields.
  */
-import { putPart } from '../base/bytes.ts';
-import { ByteWriter } from '../machine/bytes.ts';
-import type { DeleteRangeRequest, PutRequest, RangeRequest } from '../wire/gen-store/etcd/rpc.ts';
+import { putPart } from '#shared/base/bytes.ts';
+import { ByteWriter } from '#shared/machine/bytes.ts';
+import type { DeleteRangeRequest, PutRequest, RangeRequest } from '#shared/wire/gen-store/etcd/rpc.ts';
 import { keyRangeOf, keyToText } from './bounds.ts';
 import { Refusal } from './errors.ts';
 import { fieldSize, keyValueSize, putKeyValue, putTagged } from './key-values.ts';

@@ -3,11 +3,11 @@
  * leases and users. A command is a batch of requests from one learner. Each request succeeds or fails independently,
  * and a failed one changes nothing.
  */
-import { encodeText } from '../machine/json.ts';
-import { AlarmRequest_AlarmAction as Action, AlarmType } from '../wire/gen-store/etcd/rpc.ts';
-import type { AlarmMember, TxnRequest } from '../wire/gen-store/etcd/rpc.ts';
-import type { InstallResponse } from '../wire/gen-store/synod/store/v1/install.ts';
-import type { Request } from '../wire/gen-store/synod/store/v2/command.ts';
+import { encodeText } from '#shared/machine/json.ts';
+import { AlarmRequest_AlarmAction as Action, AlarmType } from '#shared/wire/gen-store/etcd/rpc.ts';
+import type { AlarmMember, TxnRequest } from '#shared/wire/gen-store/etcd/rpc.ts';
+import type { InstallResponse } from '#shared/wire/gen-store/synod/store/v1/install.ts';
+import type { Request } from '#shared/wire/gen-store/synod/store/v2/command.ts';
 import { Access } from './access.ts';
 import { admit } from './admit.ts';
 import { keyRangeOf } from './bounds.ts';

@@ -1,6 +1,6 @@
 /** Key ranges in two forms: as bytes, which clients send, and as strings, which the index compares. */
-import { compareBytes } from '../base/batch.ts';
-import { after } from '../base/bytes.ts';
+import { compareBytes } from '#shared/base/batch.ts';
+import { after } from '#shared/base/bytes.ts';
 
 /** The keys with from ≤ key < below. Without `below`, all keys from `from` on. */
 export interface Bounds {

@@ -1,7 +1,7 @@
 /** Validation that does not depend on a store's content. Invalid requests are refused before they are proposed. */
-import { textOfBytes } from '../base/bytes.ts';
-import { RangeRequest_SortOrder as Order, RangeRequest_SortTarget as Target } from '../wire/gen-store/etcd/rpc.ts';
-import type { PutRequest, RangeRequest, RequestOp, TxnRequest } from '../wire/gen-store/etcd/rpc.ts';
+import { textOfBytes } from '#shared/base/bytes.ts';
+import { RangeRequest_SortOrder as Order, RangeRequest_SortTarget as Target } from '#shared/wire/gen-store/etcd/rpc.ts';
+import type { PutRequest, RangeRequest, RequestOp, TxnRequest } from '#shared/wire/gen-store/etcd/rpc.ts';
 import { Refusal } from './errors.ts';
 import { boundsOf } from './bounds.ts';
 

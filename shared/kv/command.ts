@@ -1,9 +1,9 @@
 /** Encodes and decodes the commands in a store's log (proto/synod/store/v2/command.proto). */
-import { SynodError } from '../base/errors.ts';
-import { ByteReader, ByteWriter, varintSize } from '../machine/bytes.ts';
-import { encoded } from '../wire/encoded.ts';
-import { DeleteRangeRequest, PutRequest, TxnRequest } from '../wire/gen-store/etcd/rpc.ts';
-import * as Wire from '../wire/gen-store/synod/store/v2/command.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import { ByteReader, ByteWriter, varintSize } from '#shared/machine/bytes.ts';
+import { encoded } from '#shared/wire/encoded.ts';
+import { DeleteRangeRequest, PutRequest, TxnRequest } from '#shared/wire/gen-store/etcd/rpc.ts';
+import * as Wire from '#shared/wire/gen-store/synod/store/v2/command.ts';
 
 /** The version of the commands that this build writes. The releases up to 0.3.0 wrote earlier ones, which `upgrade/` applies. */
 export const STORE_VERSION = 10;

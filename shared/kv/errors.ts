@@ -2,8 +2,8 @@
  * The errors with which a store refuses a request. etcd's clients recognize them by their text, so texts and gRPC codes
  * match etcd's exactly.
  */
-import { SynodError } from '../base/errors.ts';
-import type { Code } from '../base/errors.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import type { Code } from '#shared/base/errors.ts';
 
 /** Maps each error text, without the prefix `etcdserver: `, to its gRPC code. */
 export const REFUSALS = {

@@ -1,7 +1,7 @@
 /** The history of a store: one row for each change of a key, in the order of revisions. */
-import { compareBytes } from '../base/batch.ts';
-import { after, numberAt, putNumber, putPart, putUint32, uint32At } from '../base/bytes.ts';
-import { ByteReader, putVarint } from '../machine/bytes.ts';
+import { compareBytes } from '#shared/base/batch.ts';
+import { after, numberAt, putNumber, putPart, putUint32, uint32At } from '#shared/base/bytes.ts';
+import { ByteReader, putVarint } from '#shared/machine/bytes.ts';
 import { asBuffer } from './bounds.ts';
 import type { Bounds } from './bounds.ts';
 import { KIND, REST_AT, rowKey } from './rows.ts';

@@ -2,7 +2,7 @@
  * Chooses the revision at which a store continues after an install or restore. It must be above every revision that any
  * client may have seen.
  */
-import { LIMITS } from '../base/limits.ts';
+import { LIMITS } from '#shared/base/limits.ts';
 import { compact } from './compaction.ts';
 import type { Head } from './head.ts';
 

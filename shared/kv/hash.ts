@@ -2,8 +2,8 @@
  * etcd's `HashKV`: a hash of all keys and values at a revision. It is the same at all learners, regardless of
  * compaction.
  */
-import { ByteWriter } from '../machine/bytes.ts';
-import { RowSum } from '../machine/row-sum.ts';
+import { ByteWriter } from '#shared/machine/bytes.ts';
+import { RowSum } from '#shared/machine/row-sum.ts';
 import { ALL_KEYS } from './bounds.ts';
 import type { KeyState } from './events.ts';
 import { packIds } from './leases.ts';

@@ -1,5 +1,5 @@
 /** A store's own metadata, such as its revision and its lease clock. Every command saves it, as one row. */
-import { ByteReader, ByteWriter } from '../machine/bytes.ts';
+import { ByteReader, ByteWriter } from '#shared/machine/bytes.ts';
 import type { Place } from './events.ts';
 import { COMMON, KIND, rowKey } from './rows.ts';
 

@@ -3,8 +3,8 @@
  * generation, and one command then makes that generation live. Each install has a unique number, so a duplicate or late
  * step changes nothing that clients see.
  */
-import { InstallResponse } from '../wire/gen-store/synod/store/v1/install.ts';
-import type { InstallPart, InstallPublish, InstallRequest } from '../wire/gen-store/synod/store/v1/install.ts';
+import { InstallResponse } from '#shared/wire/gen-store/synod/store/v1/install.ts';
+import type { InstallPart, InstallPublish, InstallRequest } from '#shared/wire/gen-store/synod/store/v1/install.ts';
 import { ALL_KEYS } from './bounds.ts';
 import { Refusal } from './errors.ts';
 import { skipRevisions } from './first-revision.ts';

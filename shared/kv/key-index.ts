@@ -7,8 +7,8 @@
  * per key, a full garbage collection would take seconds. Searching a large tree causes a dozen CPU cache misses, so a
  * hash table of hints is tried first. If the hint is wrong, the tree is searched.
  */
-import { BTree } from '../base/btree.ts';
-import { hash32 } from '../paxos/hash.ts';
+import { BTree } from '#shared/base/btree.ts';
+import { hash32 } from '#shared/paxos/hash.ts';
 import { compareKeys } from './bounds.ts';
 import type { KeyRange } from './bounds.ts';
 import type { KeyState, Place } from './events.ts';

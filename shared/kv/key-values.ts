@@ -2,8 +2,8 @@
  * Encodes etcd's `KeyValue` directly from the index and the events. Creating a protobuf object for each key of a list
  * would cost more than reading the key.
  */
-import { putVarint, varintSize } from '../machine/bytes.ts';
-import type { KeyValue } from '../wire/gen-store/etcd/kv.ts';
+import { putVarint, varintSize } from '#shared/machine/bytes.ts';
+import type { KeyValue } from '#shared/wire/gen-store/etcd/kv.ts';
 import type { Event } from './events.ts';
 import type { Found } from './reader.ts';
 

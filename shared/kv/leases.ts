@@ -5,8 +5,8 @@
  * of fixed-size pages, and a command saves each changed page as one row. A new lease takes the lowest free slot, which
  * is the same at all learners. Which keys are attached is derived from the events, and is not saved separately.
  */
-import { BTree } from '../base/btree.ts';
-import { copyOf, putUint32, uint32At } from '../base/bytes.ts';
+import { BTree } from '#shared/base/btree.ts';
+import { copyOf, putUint32, uint32At } from '#shared/base/bytes.ts';
 import { compareKeys } from './bounds.ts';
 import { Refusal } from './errors.ts';
 import { KIND, REST_AT, rowKey } from './rows.ts';

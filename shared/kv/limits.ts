@@ -3,8 +3,8 @@
  * every learner gets the same result. The limits determine the effect of a command, so changing one requires a new
  * command version.
  */
-import { RangeRequest_SortTarget as Target } from '../wire/gen-store/etcd/rpc.ts';
-import type { DeleteRangeRequest, PutRequest, RangeRequest } from '../wire/gen-store/etcd/rpc.ts';
+import { RangeRequest_SortTarget as Target } from '#shared/wire/gen-store/etcd/rpc.ts';
+import type { DeleteRangeRequest, PutRequest, RangeRequest } from '#shared/wire/gen-store/etcd/rpc.ts';
 import { compareKeys, keyRangeOf, keyToText } from './bounds.ts';
 import type { KeyRange } from './bounds.ts';
 import { Refusal } from './errors.ts';

@@ -1,5 +1,5 @@
 /** The names of the logs that hold stores. Only learners propose commands to these logs. */
-import { isStoreLog, STORE_LOG_PREFIX } from '../machine/stores.ts';
+import { isStoreLog, STORE_LOG_PREFIX } from '#shared/machine/stores.ts';
 
 /** Returns the log name of a store. Stores are numbered from 1. */
 export function storeLog(number: number): string {

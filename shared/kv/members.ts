@@ -2,9 +2,9 @@
  * The members of a store and their alarms, as etcd's clients list them. A learner registers itself, or claims a member
  * that an operator has added for it. As in etcd, an added member has no name until it is claimed.
  */
-import { copyOf } from '../base/bytes.ts';
-import { AlarmMember, AlarmRequest_AlarmAction as Action, AlarmType, Member } from '../wire/gen-store/etcd/rpc.ts';
-import type { AlarmRequest, MemberUpdateRequest } from '../wire/gen-store/etcd/rpc.ts';
+import { copyOf } from '#shared/base/bytes.ts';
+import { AlarmMember, AlarmRequest_AlarmAction as Action, AlarmType, Member } from '#shared/wire/gen-store/etcd/rpc.ts';
+import type { AlarmRequest, MemberUpdateRequest } from '#shared/wire/gen-store/etcd/rpc.ts';
 import { Refusal } from './errors.ts';
 import { COMMON, KIND, kindIn, rowKey } from './rows.ts';
 import type { StoreRows } from './rows.ts';

@@ -1,7 +1,7 @@
 /** etcd's `Range`: the keys of a range at a revision, filtered, sorted, and then cut off at the limit. */
-import { compareBytes } from '../base/batch.ts';
-import { RangeRequest_SortOrder as Order, RangeRequest_SortTarget as Target } from '../wire/gen-store/etcd/rpc.ts';
-import type { RangeRequest } from '../wire/gen-store/etcd/rpc.ts';
+import { compareBytes } from '#shared/base/batch.ts';
+import { RangeRequest_SortOrder as Order, RangeRequest_SortTarget as Target } from '#shared/wire/gen-store/etcd/rpc.ts';
+import type { RangeRequest } from '#shared/wire/gen-store/etcd/rpc.ts';
 import { keyRangeOf } from './bounds.ts';
 import type { Found, Pages, Reader } from './reader.ts';
 import { PAGE, Pace } from './steps.ts';

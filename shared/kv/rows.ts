@@ -14,8 +14,8 @@
  *
  * A generation is one whole set of keys, leases and users. An install fills a new one, and then replaces the live one with it.
  */
-import { putUint32, uint32At } from '../base/bytes.ts';
-import type { Row } from '../machine/state-machine.ts';
+import { putUint32, uint32At } from '#shared/base/bytes.ts';
+import type { Row } from '#shared/machine/state-machine.ts';
 
 /** The storage that the replica provides to a store. Reading a row with a wrong checksum throws. */
 export interface StoreRows {

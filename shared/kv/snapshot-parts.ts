@@ -1,6 +1,6 @@
 /** Encodes a snapshot (`snapshot.ts`) of a store in parts, while later commands continue to be applied. */
-import { ByteWriter, putVarint, varintSize } from '../machine/bytes.ts';
-import type { Role, User } from '../wire/gen-store/etcd/auth.ts';
+import { ByteWriter, putVarint, varintSize } from '#shared/machine/bytes.ts';
+import type { Role, User } from '#shared/wire/gen-store/etcd/auth.ts';
 import { inPieces } from './answer.ts';
 import { ALL_KEYS } from './bounds.ts';
 import { fieldSize, keyValueSize, putKeyValue, putTagged } from './key-values.ts';

@@ -6,11 +6,11 @@
  * 3. From 1 to 512 zero bytes, padding to a multiple of 512 as etcd's clients expect.
  * 4. The SHA-256 of all preceding bytes.
  */
-import { SynodError } from '../base/errors.ts';
-import { decodeText } from '../base/text.ts';
-import { ByteReader, ByteWriter } from '../machine/bytes.ts';
-import { encoded } from '../wire/encoded.ts';
-import { SnapshotRecord } from '../wire/gen-store/synod/store/v1/snapshot.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import { decodeText } from '#shared/base/text.ts';
+import { ByteReader, ByteWriter } from '#shared/machine/bytes.ts';
+import { encoded } from '#shared/wire/encoded.ts';
+import { SnapshotRecord } from '#shared/wire/gen-store/synod/store/v1/snapshot.ts';
 
 export const SNAPSHOT_VERSION = 1;
 export const CHECKSUM_BYTES = 32;

@@ -2,9 +2,9 @@
  * The key ranges (spans) that a user may read or write. They are packed into arrays, because one user can have 100,000
  * permissions.
  */
-import { compareBytes } from '../base/batch.ts';
-import { joined, partOf } from '../base/bytes.ts';
-import { partitionPoint } from '../base/search.ts';
+import { compareBytes } from '#shared/base/batch.ts';
+import { joined, partOf } from '#shared/base/bytes.ts';
+import { partitionPoint } from '#shared/base/search.ts';
 import type { Bounds } from './bounds.ts';
 
 /** The estimated memory of an empty `Spans` object. */

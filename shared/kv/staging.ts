@@ -1,11 +1,11 @@
 /** Adds the records of an install to its staged generation. Each function throws a Refusal for an invalid record. */
-import { LIMITS } from '../base/limits.ts';
-import { decodeText } from '../base/text.ts';
-import { encodeText } from '../machine/json.ts';
-import { User } from '../wire/gen-store/etcd/auth.ts';
-import type { Role } from '../wire/gen-store/etcd/auth.ts';
-import { Event_EventType, KeyValue } from '../wire/gen-store/etcd/kv.ts';
-import type { Event } from '../wire/gen-store/etcd/kv.ts';
+import { LIMITS } from '#shared/base/limits.ts';
+import { decodeText } from '#shared/base/text.ts';
+import { encodeText } from '#shared/machine/json.ts';
+import { User } from '#shared/wire/gen-store/etcd/auth.ts';
+import type { Role } from '#shared/wire/gen-store/etcd/auth.ts';
+import { Event_EventType, KeyValue } from '#shared/wire/gen-store/etcd/kv.ts';
+import type { Event } from '#shared/wire/gen-store/etcd/kv.ts';
 import { keyToText } from './bounds.ts';
 import { Refusal } from './errors.ts';
 import { NO_AUTHOR, NOWHERE } from './events.ts';

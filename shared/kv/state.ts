@@ -1,5 +1,5 @@
 /** The in-memory state of a store. It is derived from the store's rows, and only commands change it. */
-import { decodeJson, encodeJson } from '../machine/json.ts';
+import { decodeJson, encodeJson } from '#shared/machine/json.ts';
 import { RemainingCounts } from './counts.ts';
 import { Refusal } from './errors.ts';
 import type { Place } from './events.ts';

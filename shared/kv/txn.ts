@@ -2,9 +2,9 @@
  * etcd's `Txn`. All comparisons, including those of nested transactions, see the store as it was before the
  * transaction. The chosen branch is then validated as a whole (`limits.ts`) before anything changes.
  */
-import { compareBytes } from '../base/batch.ts';
-import { Compare_CompareResult as Wanted, Compare_CompareTarget as Target } from '../wire/gen-store/etcd/rpc.ts';
-import type { Compare, RequestOp, TxnRequest } from '../wire/gen-store/etcd/rpc.ts';
+import { compareBytes } from '#shared/base/batch.ts';
+import { Compare_CompareResult as Wanted, Compare_CompareTarget as Target } from '#shared/wire/gen-store/etcd/rpc.ts';
+import type { Compare, RequestOp, TxnRequest } from '#shared/wire/gen-store/etcd/rpc.ts';
 import { keyRangeOf } from './bounds.ts';
 import type { KeyState } from './events.ts';
 import type { Reader } from './reader.ts';

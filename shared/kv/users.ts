@@ -2,13 +2,13 @@
  * The users, roles and permissions of a store, as in etcd. Every change is atomic: it either throws a Refusal or takes
  * full effect.
  */
-import { compareBytes } from '../base/batch.ts';
-import { copyOf } from '../base/bytes.ts';
-import { decodeText } from '../base/text.ts';
-import { ByteReader, ByteWriter } from '../machine/bytes.ts';
-import { encodeText } from '../machine/json.ts';
-import { Permission_Type, Role, User } from '../wire/gen-store/etcd/auth.ts';
-import type * as Rpc from '../wire/gen-store/etcd/rpc.ts';
+import { compareBytes } from '#shared/base/batch.ts';
+import { copyOf } from '#shared/base/bytes.ts';
+import { decodeText } from '#shared/base/text.ts';
+import { ByteReader, ByteWriter } from '#shared/machine/bytes.ts';
+import { encodeText } from '#shared/machine/json.ts';
+import { Permission_Type, Role, User } from '#shared/wire/gen-store/etcd/auth.ts';
+import type * as Rpc from '#shared/wire/gen-store/etcd/rpc.ts';
 import { boundsOf, isOpen } from './bounds.ts';
 import { Refusal } from './errors.ts';
 import { KIND, kindIn, rowKey } from './rows.ts';

@@ -2,7 +2,7 @@
  * Writes the changes of one request, which share one revision. Readers see none of them until `publish`. There is no
  * rollback, so the caller must finish all validation before the first change.
  */
-import type { PutRequest } from '../wire/gen-store/etcd/rpc.ts';
+import type { PutRequest } from '#shared/wire/gen-store/etcd/rpc.ts';
 import { keyToBytes, keyToText } from './bounds.ts';
 import type { KeyRange } from './bounds.ts';
 import type { Author, Event } from './events.ts';

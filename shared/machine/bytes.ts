@@ -2,8 +2,8 @@
  * Varints and byte strings in protobuf's encoding, for the formats of this module and of the learner's replica. A varint is a JavaScript
  * number here, so values above 2^53 − 1 throw, when they are written and when they are read.
  */
-import { briefBytes } from '../base/bytes.ts';
-import { SynodError } from '../base/errors.ts';
+import { briefBytes } from '#shared/base/bytes.ts';
+import { SynodError } from '#shared/base/errors.ts';
 
 function requireVarint(n: number): void {
   if (!Number.isSafeInteger(n) || n < 0)

@@ -3,7 +3,7 @@
  * sends a secret key, and the proposer derives the id from that key. The ids are stored in logs, so the derivation must
  * not change.
  */
-import { sha256Half } from '../base/sha256.ts';
+import { sha256Half } from '#shared/base/sha256.ts';
 
 export const CLIENT_KEY_BYTES = 32;
 

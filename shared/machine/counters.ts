@@ -10,8 +10,8 @@
  * false, nothing changed and `value` is the current value. A counter that was never set has the value 0. One `clear`
  * removes at most 20,000 counters, and returns "more":true if some are left.
  */
-import { SynodError } from '../base/errors.ts';
-import { decodeText } from '../base/text.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import { decodeText } from '#shared/base/text.ts';
 import {
   decodeJson,
   encodeJson,

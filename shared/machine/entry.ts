@@ -2,10 +2,10 @@
  * The content of one slot: the `Entry` of `proto/synod/v1/values.proto`, encoded and decoded by hand because a learner does this for
  * every slot. The bytes are those of a protobuf encoder: fields in order, defaults left out.
  */
-import { assertNever } from '../base/assert.ts';
-import { Batch } from '../base/batch.ts';
-import { briefBytes } from '../base/bytes.ts';
-import { SynodError } from '../base/errors.ts';
+import { assertNever } from '#shared/base/assert.ts';
+import { Batch } from '#shared/base/batch.ts';
+import { briefBytes } from '#shared/base/bytes.ts';
+import { SynodError } from '#shared/base/errors.ts';
 import { TAG_BYTES } from './requests.ts';
 import { ByteReader, putHex, putVarint, skipField, toHex, varintSize } from './bytes.ts';
 

@@ -2,9 +2,9 @@
  * JSON helpers for the commands, queries and results of Synod's built-in state machines. JSON keeps their logs
  * readable.
  */
-import { SynodError } from '../base/errors.ts';
-import { compareBytes } from '../base/batch.ts';
-import { decodeSoundText, decodeText, isSoundText } from '../base/text.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import { compareBytes } from '#shared/base/batch.ts';
+import { decodeSoundText, decodeText, isSoundText } from '#shared/base/text.ts';
 import type { ReadableRows, Row } from './state-machine.ts';
 
 /**

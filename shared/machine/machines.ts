@@ -1,5 +1,5 @@
 /** Synod's built-in state machines, and the names of their logs. */
-import { RESERVED_LOG_PREFIX } from '../base/limits.ts';
+import { RESERVED_LOG_PREFIX } from '#shared/base/limits.ts';
 import { counters } from './counters.ts';
 import type { OpenSession } from './entry.ts';
 import { retention } from './retention.ts';

@@ -5,11 +5,11 @@
  * writes into its entries a slot that it saw chosen five minutes ago (`forgetBelow`), and applying such an entry
  * forgets the ids below that slot.
  */
-import { fnv1a, numberAt, putNumber, uint32At } from '../base/bytes.ts';
-import { SynodError } from '../base/errors.ts';
-import { LIMITS } from '../base/limits.ts';
-import { partitionPoint } from '../base/search.ts';
-import { sha256 } from '../base/sha256.ts';
+import { fnv1a, numberAt, putNumber, uint32At } from '#shared/base/bytes.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import { LIMITS } from '#shared/base/limits.ts';
+import { partitionPoint } from '#shared/base/search.ts';
+import { sha256 } from '#shared/base/sha256.ts';
 import { encodeText } from './json.ts';
 
 /**

@@ -12,10 +12,10 @@
  *
  * Learners carry out the policy in the background (`services/learner/trim/`). An ended log leaves a tombstone row.
  */
-import { LIMITS, RESERVED_LOG_PREFIX } from '../base/limits.ts';
-import { SynodError } from '../base/errors.ts';
-import { decodeText } from '../base/text.ts';
-import { tombstoneOf } from '../base/tombstone.ts';
+import { LIMITS, RESERVED_LOG_PREFIX } from '#shared/base/limits.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import { decodeText } from '#shared/base/text.ts';
+import { tombstoneOf } from '#shared/base/tombstone.ts';
 import { putHex, toHex } from './bytes.ts';
 import {
   decodeJson,

@@ -4,8 +4,8 @@
  * stored. It detects bugs and corruption, but not deliberately crafted rows. Sums are stored and compared between
  * learners, so the hash functions must not change.
  */
-import { putUint32 } from '../base/bytes.ts';
-import { sha256 } from '../base/sha256.ts';
+import { putUint32 } from '#shared/base/bytes.ts';
+import { sha256 } from '#shared/base/sha256.ts';
 import { halfSipHash } from './half-sip-hash.ts';
 import type { Row } from './state-machine.ts';
 

@@ -2,7 +2,7 @@
  * One client session: which of its sequence numbers took effect, and in which slots. Numbers up to the floor are
  * forgotten. The numbers above it form the window, which uses memory only for those that took effect.
  */
-import { briefBytes, putUint32 } from '../base/bytes.ts';
+import { briefBytes, putUint32 } from '#shared/base/bytes.ts';
 import { ByteWriter } from './bytes.ts';
 import type { ByteReader } from './bytes.ts';
 import { NO_SUM, SUM_BYTES } from './sum.ts';

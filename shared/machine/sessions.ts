@@ -20,8 +20,8 @@
  * value under the same number. The checksum is not replicated state: `apply` ignores it, learners do not compare it,
  * and tables saved by older versions lack it.
  */
-import { InvariantError, assert, assertNever } from '../base/assert.ts';
-import { LIMITS } from '../base/limits.ts';
+import { InvariantError, assert, assertNever } from '#shared/base/assert.ts';
+import { LIMITS } from '#shared/base/limits.ts';
 import { ByteReader, ByteWriter } from './bytes.ts';
 import type { Command, Entry, OpenSession, Request, UnknownEntry } from './entry.ts';
 import { Requests } from './requests.ts';

@@ -4,7 +4,7 @@
  * keeps its values and nothing else.
  */
 
-import { briefCopy } from '../base/bytes.ts';
+import { briefCopy } from '#shared/base/bytes.ts';
 
 /** Key and value of a row. Keys are ordered byte by byte. */
 export interface Row {

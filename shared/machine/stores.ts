@@ -16,8 +16,8 @@
  * above that store's revisions. Clients that watched the old store then get an error, instead of waiting for the new
  * store to reach their revision.
  */
-import { LIMITS, RESERVED_LOG_PREFIX } from '../base/limits.ts';
-import { SynodError } from '../base/errors.ts';
+import { LIMITS, RESERVED_LOG_PREFIX } from '#shared/base/limits.ts';
+import { SynodError } from '#shared/base/errors.ts';
 import { parseFacts, readFacts, updateFacts } from './cluster-facts.ts';
 import type { ClusterFacts } from './cluster-facts.ts';
 import { decodeJson, encodeJson, encodeText, parseObject, refusal, requireFields, wholeNumber } from './json.ts';

@@ -1,5 +1,5 @@
 /** The sequence numbers of a session that took effect, ascending, each with its slot and the checksum of its value. */
-import { partitionPoint } from '../base/search.ts';
+import { partitionPoint } from '#shared/base/search.ts';
 
 /** Each element takes three array cells: sequence number, slot and checksum. */
 const CELLS = 3;

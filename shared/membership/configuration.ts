@@ -2,10 +2,10 @@
  * A configuration: the acceptors with their disks, and the quorum system (R17). The settings name the first one. Each later one is chosen
  * by the acceptors of the one before (`successor.ts`).
  */
-import { SynodError } from '../base/errors.ts';
-import { sha256Half } from '../base/sha256.ts';
-import type { QuorumSystem } from '../paxos/quorum/quorum.ts';
-import { quorumSystem } from '../paxos/quorum/setting.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import { sha256Half } from '#shared/base/sha256.ts';
+import type { QuorumSystem } from '#shared/paxos/quorum/quorum.ts';
+import { quorumSystem } from '#shared/paxos/quorum/setting.ts';
 import type { Disks } from './introduction.ts';
 
 export interface ConfigurationMember {

@@ -1,5 +1,5 @@
 /** Which learners hold a store (R19). Each learner is in one group, and so is each store. All other logs are at every learner. */
-import { isStoreLog } from '../machine/stores.ts';
+import { isStoreLog } from '#shared/machine/stores.ts';
 
 /** The group of every learner and every store that names no other. */
 export const DEFAULT_GROUP = 'default';

@@ -3,7 +3,7 @@
  * the same way as a configuration (`successor.ts`). The configuration determines which acceptors vote, so the list
  * includes an acceptor only to record its zone.
  */
-import { SynodError } from '../base/errors.ts';
+import { SynodError } from '#shared/base/errors.ts';
 import { groupOf, isDefaultPlacement } from './groups.ts';
 import type { Placed, Placement } from './groups.ts';
 

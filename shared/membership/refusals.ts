@@ -2,7 +2,7 @@
  * The reasons why an acceptor neither promises nor votes (R5, R17). Programs use `kind`, which is also sent in the
  * acceptor's status. The messages are only for operators.
  */
-import { assertNever } from '../base/assert.ts';
+import { assertNever } from '#shared/base/assert.ts';
 import { isNamed } from './configuration.ts';
 import type { Configuration } from './configuration.ts';
 import { formatDisks } from './introduction.ts';

@@ -18,11 +18,11 @@
  * Each step can be repeated after a crash, because a stored roster is reported as it is and never replaced. An acceptor
  * replies to introductions even before it takes part; otherwise acceptors that all start at once would deadlock.
  */
-import { assert, assertNever } from '../base/assert.ts';
+import { assert, assertNever } from '#shared/base/assert.ts';
 import type { Disks, Introduction, IntroductionAnswer, Remembered, Roster, RosterState } from './introduction.ts';
 import { contradiction, contradictionOfPast, remember, sameDisks, sameStart, withStart } from './introduction.ts';
 import type { Refusal } from './refusals.ts';
-import type { Machine, Moment } from '../base/step.ts';
+import type { Machine, Moment } from '#shared/base/step.ts';
 
 /** Milliseconds between introductions to each other acceptor while this one is not yet taking part. */
 export const ASK_EVERY_MS = 250;

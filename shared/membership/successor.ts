@@ -4,8 +4,8 @@
  * stored outside the journal and in no log. So no proposer can fill its place with a no-op, and a full journal does not
  * block a change.
  */
-import { BALLOT_ZERO, compareBallots } from '../paxos/ballot.ts';
-import type { Ballot } from '../paxos/ballot.ts';
+import { BALLOT_ZERO, compareBallots } from '#shared/paxos/ballot.ts';
+import type { Ballot } from '#shared/paxos/ballot.ts';
 import { HISTORY_MAX } from './configuration.ts';
 import type { Configuration } from './configuration.ts';
 import { NO_MEMBERS } from './member-list.ts';

@@ -2,10 +2,10 @@
  * Works out which zone failures a cluster survives. A zone is a set of machines that may fail together; a member
  * without a zone is assumed to fail alone.
  */
-import { isStoreLog } from '../machine/stores.ts';
-import type { HolderRule } from '../paxos/acceptor/holders.ts';
-import { holdersFor, toleratedLosses } from '../paxos/quorum/losses.ts';
-import type { QuorumSystem } from '../paxos/quorum/quorum.ts';
+import { isStoreLog } from '#shared/machine/stores.ts';
+import type { HolderRule } from '#shared/paxos/acceptor/holders.ts';
+import { holdersFor, toleratedLosses } from '#shared/paxos/quorum/losses.ts';
+import type { QuorumSystem } from '#shared/paxos/quorum/quorum.ts';
 import { hasBothQuorums } from './configuration.ts';
 import { DEFAULT_GROUP, groupsOf } from './groups.ts';
 import { findMember, learnersIn, listedIds, listGroups } from './member-list.ts';

@@ -4,19 +4,19 @@
  */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { messageOf } from '../base/errors.ts';
-import { DEFAULT_TIMING } from '../base/timing.ts';
-import { clientHeader } from '../client/client.ts';
-import type { TlsFiles } from '../client/index.ts';
-import { START, USUAL } from '../client/local-ports.ts';
-import { showSecrets } from '../rpc/keyring.ts';
-import { findClusterAt, localClusters } from '../client/local-clusters.ts';
-import type { LocalCluster } from '../client/local-clusters.ts';
-import { hostOf, isLoopback } from '../rpc/loopback.ts';
-import { LearnerServiceService } from '../wire/gen/synod/v1/learner_service.ts';
+import { messageOf } from '#shared/base/errors.ts';
+import { DEFAULT_TIMING } from '#shared/base/timing.ts';
+import { clientHeader } from '#shared/client/client.ts';
+import type { TlsFiles } from '#shared/client/index.ts';
+import { START, USUAL } from '#shared/client/local-ports.ts';
+import { showSecrets } from '#shared/rpc/keyring.ts';
+import { findClusterAt, localClusters } from '#shared/client/local-clusters.ts';
+import type { LocalCluster } from '#shared/client/local-clusters.ts';
+import { hostOf, isLoopback } from '#shared/rpc/loopback.ts';
+import { LearnerServiceService } from '#shared/wire/gen/synod/v1/learner_service.ts';
 import type { Endpoints, Surroundings } from './endpoints.ts';
 import { ask } from './reach.ts';
-import { UsageError } from '../base/usage.ts';
+import { UsageError } from '#shared/base/usage.ts';
 
 export interface SecretOptions {
   readonly secret?: string | undefined;

@@ -2,23 +2,23 @@
  * Finds the members of a cluster: from the addresses or DNS names in `--endpoints`, or by probing the ports of a local
  * cluster.
  */
-import { ClientError } from '../client/index.ts';
-import { isAddress, locate, parsePortBase, splitEndpoint } from '../client/locate.ts';
-import type { Env, LocationFlags } from '../client/locate.ts';
-import type { storeUrlAt } from '../client/addresses.ts';
-import { SynodError } from '../base/errors.ts';
-import { ACCEPTORS_MIN } from '../paxos/quorum/quorum.ts';
-import { dnsNameText, parseDnsName, parseIpPort, memberNumber } from '../process/config/values.ts';
-import type { DnsName, HostPort } from '../process/config/values.ts';
-import { NoAnswer } from '../host/discovery/directory.ts';
-import type { MemberLookup } from '../host/discovery/directory.ts';
-import { DnsLookup } from '../host/discovery/dns-lookup.ts';
-import { UsageError } from '../base/usage.ts';
-import { FIRST_PORT, HOST, LOOKED_AT, ROLES, START, USUAL } from '../client/local-ports.ts';
-import type { RoleName } from '../client/local-ports.ts';
+import { ClientError } from '#shared/client/index.ts';
+import { isAddress, locate, parsePortBase, splitEndpoint } from '#shared/client/locate.ts';
+import type { Env, LocationFlags } from '#shared/client/locate.ts';
+import type { storeUrlAt } from '#shared/client/addresses.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import { ACCEPTORS_MIN } from '#shared/paxos/quorum/quorum.ts';
+import { dnsNameText, parseDnsName, parseIpPort, memberNumber } from '#shared/process/config/values.ts';
+import type { DnsName, HostPort } from '#shared/process/config/values.ts';
+import { NoAnswer } from '#shared/host/discovery/directory.ts';
+import type { MemberLookup } from '#shared/host/discovery/directory.ts';
+import { DnsLookup } from '#shared/host/discovery/dns-lookup.ts';
+import { UsageError } from '#shared/base/usage.ts';
+import { FIRST_PORT, HOST, LOOKED_AT, ROLES, START, USUAL } from '#shared/client/local-ports.ts';
+import type { RoleName } from '#shared/client/local-ports.ts';
 
-export { LOOKED_AT, ROLES } from '../client/local-ports.ts';
-export type { RoleName } from '../client/local-ports.ts';
+export { LOOKED_AT, ROLES } from '#shared/client/local-ports.ts';
+export type { RoleName } from '#shared/client/local-ports.ts';
 
 export interface Place {
   readonly role: RoleName;

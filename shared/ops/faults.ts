@@ -1,10 +1,10 @@
 /** Lists and heals the injected faults of one member, and interprets the ways in which that can fail. */
-import { ClientError } from '../client/errors.ts';
+import { ClientError } from '#shared/client/errors.ts';
 import type { Reach } from './reach.ts';
 import { isDown } from './reach.ts';
-import { isTransient } from '../base/retry.ts';
-import { faults } from '../client/faults.ts';
-import type { Fault } from '../client/faults.ts';
+import { isTransient } from '#shared/base/retry.ts';
+import { faults } from '#shared/client/faults.ts';
+import type { Fault } from '#shared/client/faults.ts';
 
 type CallOptions = Pick<Reach, 'timeoutMs' | 'tls'>;
 

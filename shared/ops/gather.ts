@@ -1,14 +1,14 @@
 /** Polls the status and the logs of all members in parallel. Unreachable members are included in the result. */
-import { clientHeader } from '../client/client.ts';
-import { ClientError } from '../client/index.ts';
-import { messageOf, SynodError } from '../base/errors.ts';
-import { LIMITS } from '../base/limits.ts';
-import { DEFAULT_TIMING } from '../base/timing.ts';
-import { isStoreLog, STORE_LOG_PREFIX } from '../machine/stores.ts';
-import type { Connection } from '../rpc/connection.ts';
-import { AcceptorServiceService } from '../wire/gen/synod/v1/acceptor_service.ts';
-import { LearnerServiceService } from '../wire/gen/synod/v1/learner_service.ts';
-import { ProposerServiceService } from '../wire/gen/synod/v1/proposer_service.ts';
+import { clientHeader } from '#shared/client/client.ts';
+import { ClientError } from '#shared/client/index.ts';
+import { messageOf, SynodError } from '#shared/base/errors.ts';
+import { LIMITS } from '#shared/base/limits.ts';
+import { DEFAULT_TIMING } from '#shared/base/timing.ts';
+import { isStoreLog, STORE_LOG_PREFIX } from '#shared/machine/stores.ts';
+import type { Connection } from '#shared/rpc/connection.ts';
+import { AcceptorServiceService } from '#shared/wire/gen/synod/v1/acceptor_service.ts';
+import { LearnerServiceService } from '#shared/wire/gen/synod/v1/learner_service.ts';
+import { ProposerServiceService } from '#shared/wire/gen/synod/v1/proposer_service.ts';
 import { openTo } from './reach.ts';
 import type { Reach } from './reach.ts';
 import { Endpoints } from './endpoints.ts';

@@ -1,11 +1,11 @@
 /** Converts a proposer's record of a proposal to plain data. */
-import type { Outcome } from '../base/errors.ts';
+import type { Outcome } from '#shared/base/errors.ts';
 import { ballotText } from './log-rows.ts';
-import { PROPOSAL_ENDS } from '../wire/codec/history.ts';
-import type { ProposalEnd } from '../wire/codec/history.ts';
-import { OUTCOMES } from '../wire/codec/peers.ts';
-import type { ProposalCount, ProposalRecord } from '../wire/gen/synod/v1/history.ts';
-import { codeOf } from '../wire/status.ts';
+import { PROPOSAL_ENDS } from '#shared/wire/codec/history.ts';
+import type { ProposalEnd } from '#shared/wire/codec/history.ts';
+import { OUTCOMES } from '#shared/wire/codec/peers.ts';
+import type { ProposalCount, ProposalRecord } from '#shared/wire/gen/synod/v1/history.ts';
+import { codeOf } from '#shared/wire/status.ts';
 
 /** How a proposal ended at one proposer. */
 export interface Sending {

@@ -1,19 +1,19 @@
 /** R5: creates a cluster from acceptors that are waiting with empty disks, or adopts an existing one. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { SynodError } from '../base/errors.ts';
-import { DEFAULT_TIMING } from '../base/timing.ts';
-import { clientHeader } from '../client/client.ts';
-import { errorReader } from '../client/errors.ts';
-import type { TlsFiles } from '../client/index.ts';
-import { securedBy } from '../client/tls.ts';
-import { stepInit } from '../reconfiguration/init.ts';
-import type { Initialised, InitPorts, InitRecord } from '../reconfiguration/init.ts';
-import type { Disks } from '../membership/introduction.ts';
-import { connect } from '../rpc/connection.ts';
-import { MembershipSecret } from '../rpc/membership-secret.ts';
-import { hexOf, ID_BYTES } from '../wire/codec/fields.ts';
-import { writeDisks } from '../wire/codec/introduction.ts';
-import { AcceptorServiceService } from '../wire/gen/synod/v1/acceptor_service.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import { DEFAULT_TIMING } from '#shared/base/timing.ts';
+import { clientHeader } from '#shared/client/client.ts';
+import { errorReader } from '#shared/client/errors.ts';
+import type { TlsFiles } from '#shared/client/index.ts';
+import { securedBy } from '#shared/client/tls.ts';
+import { stepInit } from '#shared/reconfiguration/init.ts';
+import type { Initialised, InitPorts, InitRecord } from '#shared/reconfiguration/init.ts';
+import type { Disks } from '#shared/membership/introduction.ts';
+import { connect } from '#shared/rpc/connection.ts';
+import { MembershipSecret } from '#shared/rpc/membership-secret.ts';
+import { hexOf, ID_BYTES } from '#shared/wire/codec/fields.ts';
+import { writeDisks } from '#shared/wire/codec/introduction.ts';
+import { AcceptorServiceService } from '#shared/wire/gen/synod/v1/acceptor_service.ts';
 
 export interface InitOptions {
   /** The addresses of the initial acceptors by id, as in the setting `acceptors`. */

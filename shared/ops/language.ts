@@ -1,6 +1,6 @@
 /** Building blocks for sentences in English and Chinese. The console shows both languages, and `synodctl` only English. */
-import { createTranslator } from '../base/translation.ts';
-import type { Language, Text } from '../base/translation.ts';
+import { createTranslator } from '#shared/base/translation.ts';
+import type { Language, Text } from '#shared/base/translation.ts';
 import type { Who } from './member.ts';
 import { cutTo, showLine, showName } from './text.ts';
 import { CHINESE, SPACES_BEFORE_PUNCTUATION } from './zh.ts';

@@ -1,9 +1,9 @@
 /** R17: finds the latest configuration in the members' statuses, and marks the acceptors that are not part of it. */
-import { SynodError } from '../base/errors.ts';
-import type { Configuration } from '../membership/configuration.ts';
-import { standbyKind } from '../membership/refusals.ts';
-import { readConfiguration } from '../wire/codec/configuration.ts';
-import { Role } from '../wire/gen/synod/v1/common.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import type { Configuration } from '#shared/membership/configuration.ts';
+import { standbyKind } from '#shared/membership/refusals.ts';
+import { readConfiguration } from '#shared/wire/codec/configuration.ts';
+import { Role } from '#shared/wire/gen/synod/v1/common.ts';
 import type { Member, MemberResponse } from './member.ts';
 
 /**

@@ -1,6 +1,6 @@
 /** Finds a cluster or a store for an operator's tool, together with the credential to present there. */
-import { findTlsFiles } from '../client/locate.ts';
-import type { LocationFlags, StoreAddresses, TlsFlags } from '../client/locate.ts';
+import { findTlsFiles } from '#shared/client/locate.ts';
+import type { LocationFlags, StoreAddresses, TlsFlags } from '#shared/client/locate.ts';
 import { findSecret, useClusterCredential, useStoreCredential } from './credential.ts';
 import type { SecretOptions } from './credential.ts';
 import { findEndpoints } from './endpoints.ts';

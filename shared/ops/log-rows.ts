@@ -1,10 +1,10 @@
 /** Combines what all members report about each log into one row per log. */
-import { formatBallot } from '../paxos/ballot.ts';
-import { readBallot } from '../wire/codec/fields.ts';
+import { formatBallot } from '#shared/paxos/ballot.ts';
+import { readBallot } from '#shared/wire/codec/fields.ts';
 import { unlessMalformed } from './latest-configuration.ts';
-import type { Ballot } from '../wire/gen/synod/v1/common.ts';
-import { LogState } from '../wire/gen/synod/v1/common.ts';
-import { Leading } from '../wire/gen/synod/v1/proposer.ts';
+import type { Ballot } from '#shared/wire/gen/synod/v1/common.ts';
+import { LogState } from '#shared/wire/gen/synod/v1/common.ts';
+import { Leading } from '#shared/wire/gen/synod/v1/proposer.ts';
 import type { Member, MemberResponse } from './member.ts';
 
 export interface LogRow {

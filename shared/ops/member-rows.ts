@@ -1,5 +1,5 @@
 /** The state and the figures of one member. `synodctl status`, `top` and the console all show these. */
-import type { Queue } from '../wire/gen/synod/v1/common.ts';
+import type { Queue } from '#shared/wire/gen/synod/v1/common.ts';
 import { isReady, statedProtocol } from './member.ts';
 import type { Member } from './member.ts';
 

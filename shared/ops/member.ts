@@ -1,13 +1,13 @@
 /** The result of polling one member, and helpers that tell from it which other members it receives messages from. */
-import { DEFAULT_TIMING } from '../base/timing.ts';
-import type { AcceptorLog } from '../wire/gen/synod/v1/acceptor.ts';
-import type { AcceptorServiceStatusResponse } from '../wire/gen/synod/v1/acceptor_service.ts';
-import { Role } from '../wire/gen/synod/v1/common.ts';
-import type { Link } from '../wire/gen/synod/v1/common.ts';
-import type { LearnerLog } from '../wire/gen/synod/v1/learner.ts';
-import type { LearnerServiceStatusResponse } from '../wire/gen/synod/v1/learner_service.ts';
-import type { ProposerLog } from '../wire/gen/synod/v1/proposer.ts';
-import type { ProposerServiceStatusResponse } from '../wire/gen/synod/v1/proposer_service.ts';
+import { DEFAULT_TIMING } from '#shared/base/timing.ts';
+import type { AcceptorLog } from '#shared/wire/gen/synod/v1/acceptor.ts';
+import type { AcceptorServiceStatusResponse } from '#shared/wire/gen/synod/v1/acceptor_service.ts';
+import { Role } from '#shared/wire/gen/synod/v1/common.ts';
+import type { Link } from '#shared/wire/gen/synod/v1/common.ts';
+import type { LearnerLog } from '#shared/wire/gen/synod/v1/learner.ts';
+import type { LearnerServiceStatusResponse } from '#shared/wire/gen/synod/v1/learner_service.ts';
+import type { ProposerLog } from '#shared/wire/gen/synod/v1/proposer.ts';
+import type { ProposerServiceStatusResponse } from '#shared/wire/gen/synod/v1/proposer_service.ts';
 import type { Place, RoleName } from './endpoints.ts';
 
 export interface Who {

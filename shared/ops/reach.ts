@@ -1,16 +1,16 @@
 /** Sends an operator's requests to individual members. */
 import { addAbortListener } from 'node:events';
-import { DEFAULT_TIMING } from '../base/timing.ts';
-import { errorReader, isOtherRole } from '../client/errors.ts';
-import { ClientError } from '../client/index.ts';
-import type { TlsFiles } from '../client/index.ts';
-import { securedBy } from '../client/tls.ts';
-import { clientHeader } from '../client/client.ts';
-import { connect as connectTo } from '../rpc/connection.ts';
-import type { Connection } from '../rpc/connection.ts';
-import type { Method } from '../rpc/methods.ts';
-import { ProposerServiceService } from '../wire/gen/synod/v1/proposer_service.ts';
-import type { MoveLeaderResponse } from '../wire/gen/synod/v1/proposer_service.ts';
+import { DEFAULT_TIMING } from '#shared/base/timing.ts';
+import { errorReader, isOtherRole } from '#shared/client/errors.ts';
+import { ClientError } from '#shared/client/index.ts';
+import type { TlsFiles } from '#shared/client/index.ts';
+import { securedBy } from '#shared/client/tls.ts';
+import { clientHeader } from '#shared/client/client.ts';
+import { connect as connectTo } from '#shared/rpc/connection.ts';
+import type { Connection } from '#shared/rpc/connection.ts';
+import type { Method } from '#shared/rpc/methods.ts';
+import { ProposerServiceService } from '#shared/wire/gen/synod/v1/proposer_service.ts';
+import type { MoveLeaderResponse } from '#shared/wire/gen/synod/v1/proposer_service.ts';
 import type { Endpoints, RoleName } from './endpoints.ts';
 
 /** What is needed to call a cluster's members: their addresses, a timeout, and TLS files. */

@@ -3,9 +3,9 @@ import { isUtf8 } from 'node:buffer';
 import { constants, openSync, readFileSync, statSync } from 'node:fs';
 import { Socket } from 'node:net';
 import { buffer } from 'node:stream/consumers';
-import { messageOf } from '../base/errors.ts';
-import { decodeFile } from '../base/text.ts';
-import { UsageError } from '../base/usage.ts';
+import { messageOf } from '#shared/base/errors.ts';
+import { decodeFile } from '#shared/base/text.ts';
+import { UsageError } from '#shared/base/usage.ts';
 import { showName, showText } from './text.ts';
 
 const LF = 0x0a;

@@ -5,8 +5,8 @@
  * The window shrinks while large values are arriving. Votes that seem to be missing are then mostly queued behind those
  * values. Each request would transfer them once more and delay other logs, which would then send requests too.
  */
-import type { Batch } from '../base/batch.ts';
-import { SMALL_VALUE_BYTES } from '../base/limits.ts';
+import type { Batch } from '#shared/base/batch.ts';
+import { SMALL_VALUE_BYTES } from '#shared/base/limits.ts';
 
 /** Maximum number of logs that may wait for a reply. */
 export const FETCHES_MAX = 64;

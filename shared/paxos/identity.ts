@@ -2,8 +2,8 @@
  * Identifies values at a fast ballot, where several may compete for one slot (R9): 128 bits of the SHA-256 of the whole value, including
  * client, session and sequence. The same payload from two clients is two values.
  */
-import type { Batch } from '../base/batch.ts';
-import { sha256Half } from '../base/sha256.ts';
+import type { Batch } from '#shared/base/batch.ts';
+import { sha256Half } from '#shared/base/sha256.ts';
 
 /** 32 hex digits. */
 export function identityOf(value: Uint8Array): string {

@@ -1,5 +1,5 @@
 /** The events that the learner's state machine receives, and the effects that it emits. */
-import type { Batch } from '../base/batch.ts';
+import type { Batch } from '#shared/base/batch.ts';
 import type { Ballot } from './ballot.ts';
 import type { Fetch, ToLearner } from './messages.ts';
 import type { QuorumSystem } from './quorum/quorum.ts';

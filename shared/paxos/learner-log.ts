@@ -1,5 +1,5 @@
 /** The state of each log at a learner. */
-import { RangeMap } from '../base/range-map.ts';
+import { RangeMap } from '#shared/base/range-map.ts';
 import type { QuorumSystem } from './quorum/quorum.ts';
 import { isChosen, describeTallies, type Tally } from './tally.ts';
 

@@ -6,9 +6,9 @@
  * proposer has counted a quorum; a single vote at such a ballot is enough. If a slot still cannot be decided, the
  * learner asks a proposer to finish it.
  */
-import { assert, assertNever, InvariantError } from '../base/assert.ts';
-import { Batch } from '../base/batch.ts';
-import { LIMITS } from '../base/limits.ts';
+import { assert, assertNever, InvariantError } from '#shared/base/assert.ts';
+import { Batch } from '#shared/base/batch.ts';
+import { LIMITS } from '#shared/base/limits.ts';
 import { formatBallot, isFast, sameBallot, type Ballot } from './ballot.ts';
 import { FetchWindow } from './fetches.ts';
 import { requestDelayMs, requestsFor, shortenRequestDelay } from './gap.ts';
@@ -18,7 +18,7 @@ import { newLog, waitsFor, type LearnerLog, type LearnerLogStatus } from './lear
 import { LEARNER_DEFAULTS, type LearnerOptions } from './learner-options.ts';
 import type { ChosenAt, Fetched, ToLearner, Votes } from './messages.ts';
 import type { QuorumSystem } from './quorum/quorum.ts';
-import type { Machine, Moment } from '../base/step.ts';
+import type { Machine, Moment } from '#shared/base/step.ts';
 import { assertOneChosen, bytesOf, differ, everybody, isChosen, type Tally } from './tally.ts';
 
 /**

@@ -8,8 +8,8 @@
  *      │ ── accept(ballot, slot, batch) ▶ │   vote made durable                   │
  *      │ ◀──────────────── accepted ───── │ ── votes(ballot, slots, batch?) ────▶ │  counts a quorum
  */
-import type { Batch } from '../base/batch.ts';
-import { LIMITS } from '../base/limits.ts';
+import type { Batch } from '#shared/base/batch.ts';
+import { LIMITS } from '#shared/base/limits.ts';
 import type { Ballot } from './ballot.ts';
 
 /**

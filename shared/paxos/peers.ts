@@ -1,7 +1,7 @@
 /** Messages between proposers, and the answers to proposals. */
-import type { Batch } from '../base/batch.ts';
-import type { Code, Outcome } from '../base/errors.ts';
-import type { Reason } from '../base/reasons.ts';
+import type { Batch } from '#shared/base/batch.ts';
+import type { Code, Outcome } from '#shared/base/errors.ts';
+import type { Reason } from '#shared/base/reasons.ts';
 import type { Ballot } from './ballot.ts';
 
 /** Maximum number of logs in each of the two lists of one `led-change` message. */

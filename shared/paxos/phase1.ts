@@ -2,10 +2,10 @@
  * Phase 1 at a proposer: collects the reports of a phase-1 quorum and determines the value of every slot (R8, R10). A
  * slot that a promise does not report is unknown, never free. A promise counts only when it has reported all slots.
  */
-import { assert } from '../base/assert.ts';
-import { Batch, compareBytes } from '../base/batch.ts';
-import { copyOf } from '../base/bytes.ts';
-import { RangeMap } from '../base/range-map.ts';
+import { assert } from '#shared/base/assert.ts';
+import { Batch, compareBytes } from '#shared/base/batch.ts';
+import { copyOf } from '#shared/base/bytes.ts';
+import { RangeMap } from '#shared/base/range-map.ts';
 import { compareBallots, formatBallot, isFast, isInherited, type Ballot } from './ballot.ts';
 import { checkLog } from './broken-log.ts';
 import type { Promised } from './messages.ts';

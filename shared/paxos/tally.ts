@@ -1,6 +1,6 @@
 /** How a learner counts the votes of acceptors. */
-import { assert } from '../base/assert.ts';
-import type { Batch } from '../base/batch.ts';
+import { assert } from '#shared/base/assert.ts';
+import type { Batch } from '#shared/base/batch.ts';
 import { formatBallot, isFast, type Ballot } from './ballot.ts';
 import { bitCount, type QuorumSystem } from './quorum/quorum.ts';
 

@@ -1,5 +1,5 @@
 import { randomBytes } from 'node:crypto';
-import type { Clock, Random } from '../base/clock.ts';
+import type { Clock, Random } from '#shared/base/clock.ts';
 
 /** The longest delay of a Node timer, about 24 days. A timer with a longer delay fires immediately. */
 export const TIMER_MS_MAX = 2 ** 31 - 1;

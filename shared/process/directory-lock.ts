@@ -13,9 +13,9 @@ import { once } from 'node:events';
 import * as fs from 'node:fs';
 import * as net from 'node:net';
 import { join, resolve } from 'node:path';
-import { SynodError } from '../base/errors.ts';
+import { SynodError } from '#shared/base/errors.ts';
 import { giveToOwner, isThere, removeFile } from './files.ts';
-import { diskErrorCode, isDenied } from '../base/disk.ts';
+import { diskErrorCode, isDenied } from '#shared/base/disk.ts';
 import { directoryError } from './disk-error.ts';
 import { watchFile } from './watched.ts';
 

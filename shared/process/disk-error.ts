@@ -2,8 +2,8 @@
 import { existsSync, statfsSync } from 'node:fs';
 import { constants } from 'node:os';
 import { dirname } from 'node:path';
-import { messageOf, SynodError } from '../base/errors.ts';
-import { diskErrorCode, isShortage } from '../base/disk.ts';
+import { messageOf, SynodError } from '#shared/base/errors.ts';
+import { diskErrorCode, isShortage } from '#shared/base/disk.ts';
 
 const MIB = 1024 * 1024;
 /**

@@ -2,8 +2,8 @@
 import * as fs from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { promisify } from 'node:util';
-import { SynodError } from '../base/errors.ts';
-import type { Disk, DiskFile, OpenMode } from '../base/disk.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import type { Disk, DiskFile, OpenMode } from '#shared/base/disk.ts';
 import { explained, directoryError } from './disk-error.ts';
 import { makeDirectory } from './files.ts';
 import { surroundings, whyUnsafe } from './volume.ts';

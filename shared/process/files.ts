@@ -21,11 +21,11 @@ import {
 import { open, rename, rm } from 'node:fs/promises';
 import type { FileHandle } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
-import { diskErrorCode } from '../base/disk.ts';
-import { isSystemFile } from '../base/system-files.ts';
+import { diskErrorCode } from '#shared/base/disk.ts';
+import { isSystemFile } from '#shared/base/system-files.ts';
 import type { Stats } from 'node:fs';
-import { SynodError } from '../base/errors.ts';
-import { INCOMPLETE } from '../journal/index.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import { INCOMPLETE } from '#shared/journal/index.ts';
 
 /** Whether the path exists. Unlike `existsSync`, this throws if the check fails, for example for lack of permission. */
 export function isThere(path: string): boolean {

@@ -4,7 +4,7 @@ import type { IncomingMessage } from 'node:http';
 import { request } from 'node:https';
 import { text } from 'node:stream/consumers';
 import * as z from 'zod';
-import { DEFAULT_TIMING } from '../base/timing.ts';
+import { DEFAULT_TIMING } from '#shared/base/timing.ts';
 
 /** The directory with the pod's token, its namespace and the API server's CA certificate. */
 const ACCOUNT = '/var/run/secrets/kubernetes.io/serviceaccount';

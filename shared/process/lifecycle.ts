@@ -7,12 +7,12 @@
  * `MODULES`.
  */
 import { isatty } from 'node:tty';
-import { InvariantError } from '../base/assert.ts';
-import { messageOf } from '../base/errors.ts';
-import { isShortage } from '../base/disk.ts';
-import type { Log } from '../base/log.ts';
-import { Shortage } from '../base/shortage.ts';
-import { DEFAULT_TIMING } from '../base/timing.ts';
+import { InvariantError } from '#shared/base/assert.ts';
+import { messageOf } from '#shared/base/errors.ts';
+import { isShortage } from '#shared/base/disk.ts';
+import type { Log } from '#shared/base/log.ts';
+import { Shortage } from '#shared/base/shortage.ts';
+import { DEFAULT_TIMING } from '#shared/base/timing.ts';
 import { realClock, within } from './clock.ts';
 import { closeSync, constants, openSync, writeSync } from 'node:fs';
 

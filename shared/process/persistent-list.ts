@@ -4,8 +4,8 @@
  */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { messageOf } from '../base/errors.ts';
-import type { Log } from '../base/log.ts';
+import { messageOf } from '#shared/base/errors.ts';
+import type { Log } from '#shared/base/log.ts';
 import { isThere, replaceFileWith } from './files.ts';
 
 export interface ListKind<Row> {

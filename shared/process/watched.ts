@@ -3,9 +3,9 @@
  * the process polls the inodes of its files and exits if one changes.
  */
 import { join } from 'node:path';
-import type { Disk } from '../base/disk.ts';
-import { everyBeat } from '../base/ticker.ts';
-import { DEFAULT_TIMING } from '../base/timing.ts';
+import type { Disk } from '#shared/base/disk.ts';
+import { everyBeat } from '#shared/base/ticker.ts';
+import { DEFAULT_TIMING } from '#shared/base/timing.ts';
 import { backgroundClock } from './clock.ts';
 import { inodeOf } from './files.ts';
 

@@ -2,13 +2,13 @@
  * Acceptors exchange their status (`Standing`) every second. That is how all of them learn of a new configuration (R17)
  * or member list (R18), and how an empty disk in the place of a member is noticed.
  */
-import { holdBothQuorums, quorumOf } from '../membership/configuration.ts';
-import type { Configuration, ConfigurationMember } from '../membership/configuration.ts';
-import { changeText } from '../membership/differences.ts';
-import type { ClusterMembers } from '../membership/member-list.ts';
-import { WAY_OUT } from '../membership/refusals.ts';
-import type { Clock } from '../base/clock.ts';
-import type { Standing } from '../wire/codec/succession.ts';
+import { holdBothQuorums, quorumOf } from '#shared/membership/configuration.ts';
+import type { Configuration, ConfigurationMember } from '#shared/membership/configuration.ts';
+import { changeText } from '#shared/membership/differences.ts';
+import type { ClusterMembers } from '#shared/membership/member-list.ts';
+import { WAY_OUT } from '#shared/membership/refusals.ts';
+import type { Clock } from '#shared/base/clock.ts';
+import type { Standing } from '#shared/wire/codec/succession.ts';
 import { gather, setOf } from './peer.ts';
 import type { Peer } from './peer.ts';
 

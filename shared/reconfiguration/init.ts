@@ -4,8 +4,8 @@
  *
  *   ask each acceptor for its disk ─▶ store the disks ─▶ hand them to each as its roster ─▶ store that it is finished
  */
-import { SynodError } from '../base/errors.ts';
-import type { Disks } from '../membership/introduction.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import type { Disks } from '#shared/membership/introduction.ts';
 import { gather } from './peer.ts';
 
 /** The progress of init. It is stored outside the members' disks, so that it survives their loss. */

@@ -1,10 +1,10 @@
 /** What acceptors ask one another in order to change the configuration (R17), and how their answers are gathered. */
-import { messageOf } from '../base/errors.ts';
-import type { Ballot } from '../paxos/ballot.ts';
-import type { Configuration } from '../membership/configuration.ts';
-import type { Introduction, IntroductionAnswer } from '../membership/introduction.ts';
-import type { Decree, Register, Successor } from '../membership/successor.ts';
-import type { Exchange, Exchanged, HandedOver, Listed, Listing, Wanted } from '../wire/codec/succession.ts';
+import { messageOf } from '#shared/base/errors.ts';
+import type { Ballot } from '#shared/paxos/ballot.ts';
+import type { Configuration } from '#shared/membership/configuration.ts';
+import type { Introduction, IntroductionAnswer } from '#shared/membership/introduction.ts';
+import type { Decree, Register, Successor } from '#shared/membership/successor.ts';
+import type { Exchange, Exchanged, HandedOver, Listed, Listing, Wanted } from '#shared/wire/codec/succession.ts';
 
 /** The fields by which a message header identifies a configuration. */
 export type Named = Pick<Configuration, 'id' | 'number'>;

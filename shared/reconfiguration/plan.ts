@@ -1,9 +1,9 @@
 /** Computes the configuration that an operator's requested change would lead to (R17), without applying it. */
-import { hasReason, messageOf, SynodError } from '../base/errors.ts';
-import { idsOf, isSameChange, successorOf } from '../membership/configuration.ts';
-import type { Configuration, ConfigurationMember } from '../membership/configuration.ts';
-import { changeText } from '../membership/differences.ts';
-import { ACCEPTORS_MAX, ACCEPTORS_MIN } from '../paxos/quorum/quorum.ts';
+import { hasReason, messageOf, SynodError } from '#shared/base/errors.ts';
+import { idsOf, isSameChange, successorOf } from '#shared/membership/configuration.ts';
+import type { Configuration, ConfigurationMember } from '#shared/membership/configuration.ts';
+import { changeText } from '#shared/membership/differences.ts';
+import { ACCEPTORS_MAX, ACCEPTORS_MIN } from '#shared/paxos/quorum/quorum.ts';
 import type { Contacts, Endpoint } from './contacts.ts';
 
 export interface Newcomer {

@@ -1,8 +1,8 @@
 /** An in-memory set of row writes and deletions, sorted by key. */
-import { compareBytes } from '../base/batch.ts';
-import { BTree } from '../base/btree.ts';
-import { briefPart, textOfBytes } from '../base/bytes.ts';
-import type { Row } from '../machine/state-machine.ts';
+import { compareBytes } from '#shared/base/batch.ts';
+import { BTree } from '#shared/base/btree.ts';
+import { briefPart, textOfBytes } from '#shared/base/bytes.ts';
+import type { Row } from '#shared/machine/state-machine.ts';
 import type { Change } from './disk.ts';
 
 /** Approximate bytes of memory that a change takes in addition to its key and value. */

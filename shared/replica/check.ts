@@ -1,5 +1,5 @@
 /** Reads a whole log from the disk, to find corruption before a client needs the data (R16). */
-import { after } from '../base/bytes.ts';
+import { after } from '#shared/base/bytes.ts';
 import { Contents, LogSnapshot } from './contents.ts';
 import { asDamage, Damage, ReplicaDamage } from './damage.ts';
 import { keys } from './keys.ts';

@@ -6,7 +6,7 @@
  * prefix, and is stored XORed with a hash of it.
  */
 import { crc32 } from 'node:zlib';
-import { fnv1a, putUint32, uint32At } from '../base/bytes.ts';
+import { fnv1a, putUint32, uint32At } from '#shared/base/bytes.ts';
 import { KINDS, PREFIX_BYTES } from './keys.ts';
 
 export const CHECKSUM_BYTES = 4;

@@ -2,8 +2,8 @@
  * A snapshot of a log's rows, and the check that none is missing. Both copying a log and scanning it for damage use
  * them.
  */
-import { compareBytes } from '../base/batch.ts';
-import { RowSum, STORE_SUM } from '../machine/row-sum.ts';
+import { compareBytes } from '#shared/base/batch.ts';
+import { RowSum, STORE_SUM } from '#shared/machine/row-sum.ts';
 import { Damage, damagedRow, ROWS_DIFFER } from './damage.ts';
 import type { DiskSnapshot } from './disk.ts';
 import { batchAt, entryDamage } from './entries.ts';

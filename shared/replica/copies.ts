@@ -2,11 +2,11 @@
  * Copies whole logs between replicas. The receiving replica writes the rows under a new log number, where no reader
  * sees them. Once all have arrived and their digest matches, they replace the log atomically.
  */
-import { bytesEqual } from '../base/batch.ts';
-import { copyOf, joined, partOf } from '../base/bytes.ts';
-import { SynodError } from '../base/errors.ts';
-import { KEY_BYTES_MAX } from '../machine/state-machine.ts';
-import type { Row } from '../machine/state-machine.ts';
+import { bytesEqual } from '#shared/base/batch.ts';
+import { copyOf, joined, partOf } from '#shared/base/bytes.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import { KEY_BYTES_MAX } from '#shared/machine/state-machine.ts';
+import type { Row } from '#shared/machine/state-machine.ts';
 import { checksumIn, seal } from './checksums.ts';
 import { Contents, LogSnapshot } from './contents.ts';
 import { asDamage } from './damage.ts';

@@ -1,6 +1,6 @@
 /** The errors for a log that is damaged, stopped, trimmed or ended at a learner. */
-import { messageOf, SynodError } from '../base/errors.ts';
-import { MACHINE_LOG_PREFIX, RETENTION_LOG, STORES_LOG } from '../machine/machines.ts';
+import { messageOf, SynodError } from '#shared/base/errors.ts';
+import { MACHINE_LOG_PREFIX, RETENTION_LOG, STORES_LOG } from '#shared/machine/machines.ts';
 import { describeRow } from './keys.ts';
 import type { Stopped } from './types.ts';
 

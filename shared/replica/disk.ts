@@ -2,7 +2,7 @@
  * The storage interface of a replica: sorted rows, changed in transactions. It is LMDB in production, and memory in the
  * simulator.
  */
-import type { Row } from '../machine/state-machine.ts';
+import type { Row } from '#shared/machine/state-machine.ts';
 
 /** Writes a row, or removes it if the value is undefined. */
 export interface Change {

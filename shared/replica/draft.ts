@@ -2,10 +2,10 @@
  * The rows as a state machine sees them. Its writes are buffered until its command ends, and it receives only copies of
  * values. So a machine that throws, or that modifies an array it was given, cannot corrupt the replica.
  */
-import { after, copyOf } from '../base/bytes.ts';
-import { messageOf } from '../base/errors.ts';
-import { copyMachineBytes, KEY_BYTES_MAX, requireBytes, ROW_VALUE_BYTES_MAX } from '../machine/state-machine.ts';
-import type { Row, WritableRows } from '../machine/state-machine.ts';
+import { after, copyOf } from '#shared/base/bytes.ts';
+import { messageOf } from '#shared/base/errors.ts';
+import { copyMachineBytes, KEY_BYTES_MAX, requireBytes, ROW_VALUE_BYTES_MAX } from '#shared/machine/state-machine.ts';
+import type { Row, WritableRows } from '#shared/machine/state-machine.ts';
 import { Changes } from './changes.ts';
 import { Damage, damagedRow, ReplicaDamage, TooLarge } from './damage.ts';
 import { keys, KINDS, PREFIX_BYTES } from './keys.ts';

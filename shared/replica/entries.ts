@@ -1,6 +1,6 @@
 /** Reads and removes the stored entries of a log. The readers throw `Damage`. */
-import { messageOf } from '../base/errors.ts';
-import { decodeEntry } from '../machine/entry.ts';
+import { messageOf } from '#shared/base/errors.ts';
+import { decodeEntry } from '#shared/machine/entry.ts';
 import { Damage } from './damage.ts';
 import { keys, numberInKey } from './keys.ts';
 import type { Progress } from './progress.ts';

@@ -1,7 +1,7 @@
 /** The identity row, which records the replica's cluster, learner, disk id and format version. */
-import { SynodError } from '../base/errors.ts';
-import { decodeText } from '../base/text.ts';
-import { encodeJson } from '../machine/json.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import { decodeText } from '#shared/base/text.ts';
+import { encodeJson } from '#shared/machine/json.ts';
 import { keys, KINDS } from './keys.ts';
 import type { Rows, RowView } from './rows.ts';
 import type { ReplicaIdentity } from './types.ts';

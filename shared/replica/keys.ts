@@ -14,8 +14,8 @@
  *   store       log, key               a row of the log's store (`shared/kv/rows.ts`)
  *   request     log, slot              a request id, and the result of its command (`request-rows.ts`)
  */
-import { briefBytes, INLINE_BYTES_MAX, numberAt, putNumber, putUint32, uint32At } from '../base/bytes.ts';
-import { decodeText } from '../base/text.ts';
+import { briefBytes, INLINE_BYTES_MAX, numberAt, putNumber, putUint32, uint32At } from '#shared/base/bytes.ts';
+import { decodeText } from '#shared/base/text.ts';
 
 /** The first byte of each kind of key. These numbers are part of the on-disk format and must not change. */
 export const KINDS = {

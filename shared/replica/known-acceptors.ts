@@ -4,11 +4,11 @@
  * after it. A corrupt row is treated as missing: the acceptors send the data again, and other members still check them
  * against their own records.
  */
-import { ByteReader, ByteWriter } from '../machine/bytes.ts';
-import { decodeJson, encodeJson } from '../machine/json.ts';
-import type { Configuration } from '../membership/configuration.ts';
-import type { Disks, Remembered } from '../membership/introduction.ts';
-import type { ClusterMembers } from '../membership/member-list.ts';
+import { ByteReader, ByteWriter } from '#shared/machine/bytes.ts';
+import { decodeJson, encodeJson } from '#shared/machine/json.ts';
+import type { Configuration } from '#shared/membership/configuration.ts';
+import type { Disks, Remembered } from '#shared/membership/introduction.ts';
+import type { ClusterMembers } from '#shared/membership/member-list.ts';
 import { keys, KINDS, numberInKey } from './keys.ts';
 import { DAMAGED } from './rows.ts';
 import type { Rows } from './rows.ts';

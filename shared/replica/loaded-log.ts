@@ -3,13 +3,13 @@
  * (R11). Both can be recomputed from the entries, so their rows are written only occasionally, and loading replays the
  * entries applied since.
  */
-import { isStoreLog } from '../machine/stores.ts';
-import { assert } from '../base/assert.ts';
-import { copyOf } from '../base/bytes.ts';
-import { varintSize } from '../machine/bytes.ts';
-import { decodeEntry } from '../machine/entry.ts';
-import { Sessions } from '../machine/sessions.ts';
-import type { SessionLimits } from '../machine/sessions.ts';
+import { isStoreLog } from '#shared/machine/stores.ts';
+import { assert } from '#shared/base/assert.ts';
+import { copyOf } from '#shared/base/bytes.ts';
+import { varintSize } from '#shared/machine/bytes.ts';
+import { decodeEntry } from '#shared/machine/entry.ts';
+import { Sessions } from '#shared/machine/sessions.ts';
+import type { SessionLimits } from '#shared/machine/sessions.ts';
 import { Damage } from './damage.ts';
 import { DIGEST_OF_NOTHING, DigestChain } from './digest.ts';
 import type { CheckpointSpacing, Hash } from './digest.ts';

@@ -1,15 +1,15 @@
 /** The stream of parts in which one learner sends a log to another, and the receiver's checks on it. */
-import { bytesEqual } from '../base/batch.ts';
-import type { Batch } from '../base/batch.ts';
-import { joined } from '../base/bytes.ts';
-import { SynodError } from '../base/errors.ts';
-import type { Ballot } from '../paxos/ballot.ts';
+import { bytesEqual } from '#shared/base/batch.ts';
+import type { Batch } from '#shared/base/batch.ts';
+import { joined } from '#shared/base/bytes.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import type { Ballot } from '#shared/paxos/ballot.ts';
 import { COPY_LAYOUT } from './copies.ts';
 import type { CopiedRow } from './copies.ts';
 import type { Hash } from './digest.ts';
-import { readBallot, readBatch } from '../wire/codec/fields.ts';
-import type { CatchUpBatch, CatchUpHeader } from '../wire/gen/synod/v1/learner.ts';
-import type { CatchUpResponse } from '../wire/gen/synod/v1/learner_service.ts';
+import { readBallot, readBatch } from '#shared/wire/codec/fields.ts';
+import type { CatchUpBatch, CatchUpHeader } from '#shared/wire/gen/synod/v1/learner.ts';
+import type { CatchUpResponse } from '#shared/wire/gen/synod/v1/learner_service.ts';
 
 export type CopyPart = NonNullable<CatchUpResponse['part']>;
 

@@ -1,10 +1,10 @@
 /** The row with a log's name and positions. It is saved in the same transaction as the rows that it describes. */
-import { decodeText } from '../base/text.ts';
-import { ByteReader, ByteWriter } from '../machine/bytes.ts';
-import { encodeText } from '../machine/json.ts';
-import { MACHINE_LOG_PREFIX } from '../machine/machines.ts';
-import { RowSum } from '../machine/row-sum.ts';
-import type { SumVersion } from '../machine/row-sum.ts';
+import { decodeText } from '#shared/base/text.ts';
+import { ByteReader, ByteWriter } from '#shared/machine/bytes.ts';
+import { encodeText } from '#shared/machine/json.ts';
+import { MACHINE_LOG_PREFIX } from '#shared/machine/machines.ts';
+import { RowSum } from '#shared/machine/row-sum.ts';
+import type { SumVersion } from '#shared/machine/row-sum.ts';
 
 export interface Progress {
   readonly name: string;

@@ -3,14 +3,14 @@
  * effect (such as a duplicate command, or the opening of a session that was already open). Every entry's outcome can
  * thus be read later, without the session table of that time.
  */
-import { assert } from '../base/assert.ts';
-import { Batch } from '../base/batch.ts';
-import { ByteReader, ByteWriter } from '../machine/bytes.ts';
-import type { Entry, UnknownEntry } from '../machine/entry.ts';
-import { SESSION_REFUSALS } from '../machine/sessions.ts';
-import type { Applied, SessionRefusal } from '../machine/sessions.ts';
-import type { Ballot } from '../paxos/ballot.ts';
-import { CLASSIC, FAST } from '../paxos/ballot.ts';
+import { assert } from '#shared/base/assert.ts';
+import { Batch } from '#shared/base/batch.ts';
+import { ByteReader, ByteWriter } from '#shared/machine/bytes.ts';
+import type { Entry, UnknownEntry } from '#shared/machine/entry.ts';
+import { SESSION_REFUSALS } from '#shared/machine/sessions.ts';
+import type { Applied, SessionRefusal } from '#shared/machine/sessions.ts';
+import type { Ballot } from '#shared/paxos/ballot.ts';
+import { CLASSIC, FAST } from '#shared/paxos/ballot.ts';
 
 /** A number for every outcome, used in the digest and on disk. The numbers are part of both formats: never change one. */
 const CODES = {

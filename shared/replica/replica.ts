@@ -5,19 +5,19 @@
  * After a failed write or sync the whole replica has failed. All later calls throw the same error, and the owner must end the
  * process (R4).
  */
-import { SynodError } from '../base/errors.ts';
-import { allLogsMax, RESERVED_LOG_PREFIX } from '../base/limits.ts';
-import { StoreState } from '../kv/state.ts';
-import { atOnce } from '../kv/steps.ts';
-import type { Steps } from '../kv/steps.ts';
-import { MACHINE_LOG_PREFIX, RETENTION_LOG, STORES_LOG } from '../machine/machines.ts';
-import { endedKey, tombstoneIn } from '../machine/retention.ts';
-import type { Retention } from '../machine/retention.ts';
-import type { EarlierRequest } from '../machine/requests.ts';
-import { Sessions } from '../machine/sessions.ts';
-import type { SessionLimits } from '../machine/sessions.ts';
-import type { MachineOf, ReadableRows } from '../machine/state-machine.ts';
-import { isStoreLog } from '../machine/stores.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import { allLogsMax, RESERVED_LOG_PREFIX } from '#shared/base/limits.ts';
+import { StoreState } from '#shared/kv/state.ts';
+import { atOnce } from '#shared/kv/steps.ts';
+import type { Steps } from '#shared/kv/steps.ts';
+import { MACHINE_LOG_PREFIX, RETENTION_LOG, STORES_LOG } from '#shared/machine/machines.ts';
+import { endedKey, tombstoneIn } from '#shared/machine/retention.ts';
+import type { Retention } from '#shared/machine/retention.ts';
+import type { EarlierRequest } from '#shared/machine/requests.ts';
+import { Sessions } from '#shared/machine/sessions.ts';
+import type { SessionLimits } from '#shared/machine/sessions.ts';
+import type { MachineOf, ReadableRows } from '#shared/machine/state-machine.ts';
+import { isStoreLog } from '#shared/machine/stores.ts';
 import { checkLog } from './check.ts';
 import { CopyIn, CopyOut } from './copies.ts';
 import type { CopyHeader } from './copies.ts';

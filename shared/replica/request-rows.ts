@@ -3,11 +3,11 @@
  * result unless that is too large. It is written together with its entry, because a replay could not compute the result
  * again.
  */
-import { copyOf, joined } from '../base/bytes.ts';
-import { SynodError } from '../base/errors.ts';
-import { LIMITS } from '../base/limits.ts';
-import { TAG_BYTES } from '../machine/requests.ts';
-import type { Requests } from '../machine/requests.ts';
+import { copyOf, joined } from '#shared/base/bytes.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import { LIMITS } from '#shared/base/limits.ts';
+import { TAG_BYTES } from '#shared/machine/requests.ts';
+import type { Requests } from '#shared/machine/requests.ts';
 import { Damage, damagedRow } from './damage.ts';
 import { keys, numberInKey } from './keys.ts';
 import type { KeySpan } from './keys.ts';

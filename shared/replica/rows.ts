@@ -3,9 +3,9 @@
  * and reaches the disk with a later transaction. Responses need not wait for that, because chosen values are already
  * durable at the acceptors.
  */
-import { compareBytes } from '../base/batch.ts';
-import { after } from '../base/bytes.ts';
-import type { Row } from '../machine/state-machine.ts';
+import { compareBytes } from '#shared/base/batch.ts';
+import { after } from '#shared/base/bytes.ts';
+import type { Row } from '#shared/machine/state-machine.ts';
 import { Changes } from './changes.ts';
 import { CHECKSUM_BYTES, checksumIn, checksumOf, seal, unseal } from './checksums.ts';
 import type { Change, DiskSnapshot, DiskView, RowDisk } from './disk.ts';

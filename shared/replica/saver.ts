@@ -2,7 +2,7 @@
  * Writes the applied state to the disk, one transaction and one sync at a time. After a failure the replica must not
  * apply or serve anything, because the contents of the disk are unknown (R4).
  */
-import { messageOf, SynodError } from '../base/errors.ts';
+import { messageOf, SynodError } from '#shared/base/errors.ts';
 import { ReplicaDamage } from './damage.ts';
 import type { RowDisk } from './disk.ts';
 import { keys } from './keys.ts';

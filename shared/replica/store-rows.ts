@@ -1,9 +1,9 @@
 /** The rows of one store within a replica. It also tracks how the current command changes the store's fingerprint. */
-import { partOf, textOfBytes } from '../base/bytes.ts';
-import type { StoreRows } from '../kv/rows.ts';
-import { unpublishedEvents } from '../kv/state.ts';
-import { RowSum, STORE_SUM } from '../machine/row-sum.ts';
-import type { Row } from '../machine/state-machine.ts';
+import { partOf, textOfBytes } from '#shared/base/bytes.ts';
+import type { StoreRows } from '#shared/kv/rows.ts';
+import { unpublishedEvents } from '#shared/kv/state.ts';
+import { RowSum, STORE_SUM } from '#shared/machine/row-sum.ts';
+import type { Row } from '#shared/machine/state-machine.ts';
 import { checksumIn, seal, unseal } from './checksums.ts';
 import { Damage, damagedRow } from './damage.ts';
 import type { Change } from './disk.ts';

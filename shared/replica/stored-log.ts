@@ -4,18 +4,18 @@
  * resumes, but a copy can replace it.
  */
 import { seal } from './checksums.ts';
-import { Batch } from '../base/batch.ts';
-import { messageOf, shortened, SynodError } from '../base/errors.ts';
-import { isProbeLog } from '../base/limits.ts';
-import { atOnce } from '../kv/steps.ts';
-import type { Steps } from '../kv/steps.ts';
-import { decodeEntry } from '../machine/entry.ts';
-import type { Entry } from '../machine/entry.ts';
-import { MACHINE_LOG_PREFIX } from '../machine/machines.ts';
-import { RowSum, STORE_SUM } from '../machine/row-sum.ts';
-import type { Applied, Sessions } from '../machine/sessions.ts';
-import type { MachineOf } from '../machine/state-machine.ts';
-import { isStoreLog } from '../machine/stores.ts';
+import { Batch } from '#shared/base/batch.ts';
+import { messageOf, shortened, SynodError } from '#shared/base/errors.ts';
+import { isProbeLog } from '#shared/base/limits.ts';
+import { atOnce } from '#shared/kv/steps.ts';
+import type { Steps } from '#shared/kv/steps.ts';
+import { decodeEntry } from '#shared/machine/entry.ts';
+import type { Entry } from '#shared/machine/entry.ts';
+import { MACHINE_LOG_PREFIX } from '#shared/machine/machines.ts';
+import { RowSum, STORE_SUM } from '#shared/machine/row-sum.ts';
+import type { Applied, Sessions } from '#shared/machine/sessions.ts';
+import type { MachineOf } from '#shared/machine/state-machine.ts';
+import { isStoreLog } from '#shared/machine/stores.ts';
 import { asDamage, Damage, ReplicaDamage, stoppedError, supersedes, TooLarge } from './damage.ts';
 import { removeOldBatches } from './entries.ts';
 import { keys, KINDS } from './keys.ts';

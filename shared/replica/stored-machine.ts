@@ -1,9 +1,9 @@
 /** Runs the state machine of a log on its rows, and keeps their fingerprint up to date (R16). */
-import { copyOf } from '../base/bytes.ts';
-import type { Steps } from '../kv/steps.ts';
-import { RowSum } from '../machine/row-sum.ts';
-import { copyMachineBytes } from '../machine/state-machine.ts';
-import type { ReadableRows, StateMachine } from '../machine/state-machine.ts';
+import { copyOf } from '#shared/base/bytes.ts';
+import type { Steps } from '#shared/kv/steps.ts';
+import { RowSum } from '#shared/machine/row-sum.ts';
+import { copyMachineBytes } from '#shared/machine/state-machine.ts';
+import type { ReadableRows, StateMachine } from '#shared/machine/state-machine.ts';
 import { Damage, damagedRow, ROWS_DIFFER } from './damage.ts';
 import { Draft } from './draft.ts';
 import { keys, KINDS, PREFIX_BYTES } from './keys.ts';

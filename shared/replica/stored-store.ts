@@ -1,12 +1,12 @@
 /** The store of a log in a replica: loads its index from its rows, and applies its commands. */
-import { decodeHead, HEAD_KEY, newHead } from '../kv/head.ts';
-import { partOf } from '../base/bytes.ts';
-import { applyCommand } from '../kv/apply.ts';
-import type { Outcome } from '../kv/apply.ts';
-import { decodeCommand } from '../kv/command.ts';
-import { StoreState } from '../kv/state.ts';
-import type { Steps } from '../kv/steps.ts';
-import { RowSum, STORE_SUM } from '../machine/row-sum.ts';
+import { decodeHead, HEAD_KEY, newHead } from '#shared/kv/head.ts';
+import { partOf } from '#shared/base/bytes.ts';
+import { applyCommand } from '#shared/kv/apply.ts';
+import type { Outcome } from '#shared/kv/apply.ts';
+import { decodeCommand } from '#shared/kv/command.ts';
+import { StoreState } from '#shared/kv/state.ts';
+import type { Steps } from '#shared/kv/steps.ts';
+import { RowSum, STORE_SUM } from '#shared/machine/row-sum.ts';
 import { Damage, damagedRow, ROWS_DIFFER } from './damage.ts';
 import { PREFIX_BYTES } from './keys.ts';
 import type { Progress } from './progress.ts';

@@ -5,11 +5,11 @@
  * A log has three positions. Entries below `next` are applied and readable. Entries below `held` are also durable, so
  * they survive a power loss; only `held` may be reported to acceptors. Entries below `first` have been dropped.
  */
-import type { Outcome } from '../kv/apply.ts';
-import type { Batch } from '../base/batch.ts';
-import type { Command, Entry } from '../machine/entry.ts';
-import type { Applied } from '../machine/sessions.ts';
-import type { Ballot } from '../paxos/ballot.ts';
+import type { Outcome } from '#shared/kv/apply.ts';
+import type { Batch } from '#shared/base/batch.ts';
+import type { Command, Entry } from '#shared/machine/entry.ts';
+import type { Applied } from '#shared/machine/sessions.ts';
+import type { Ballot } from '#shared/paxos/ballot.ts';
 
 /** The owner of a replica. The disk id is generated at the first start and never changes. */
 export interface ReplicaIdentity {

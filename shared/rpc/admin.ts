@@ -8,11 +8,11 @@
  */
 import { TLSSocket } from 'node:tls';
 import type { TlsOptions } from 'node:tls';
-import { hostPortText } from '../process/config/values.ts';
-import type { HostPort } from '../process/config/values.ts';
-import type { EventLoop } from '../process/telemetry/event-loop.ts';
-import type { Metrics } from '../process/telemetry/metrics.ts';
-import { VERSION } from '../process/version.ts';
+import { hostPortText } from '#shared/process/config/values.ts';
+import type { HostPort } from '#shared/process/config/values.ts';
+import type { EventLoop } from '#shared/process/telemetry/event-loop.ts';
+import type { Metrics } from '#shared/process/telemetry/metrics.ts';
+import { VERSION } from '#shared/process/version.ts';
 import { serveHttp } from './http.ts';
 import type { HttpHandler, HttpOptions, Page } from './http.ts';
 

@@ -1,5 +1,5 @@
 /** Explains why a server could not listen, and whether a restart may succeed. */
-import { SynodError, messageOf } from '../base/errors.ts';
+import { SynodError, messageOf } from '#shared/base/errors.ts';
 
 /**
  * Converts an error from `listen`. The code is UNAVAILABLE or RESOURCE_EXHAUSTED if the cause may be temporary, and

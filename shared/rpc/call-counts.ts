@@ -1,7 +1,7 @@
 /**
  * Per-method statistics of a server's calls. They are plain numbers, so that counting adds almost nothing to a call.
  */
-import { LATENCY_BUCKETS } from '../process/telemetry/metrics.ts';
+import { LATENCY_BUCKETS } from '#shared/process/telemetry/metrics.ts';
 import type { Method } from './methods.ts';
 
 /** The number of gRPC status codes (0 to 16). */

@@ -2,12 +2,12 @@
  * Errors as the caller of a member sees them. Each says which address was called, where to call instead, and whether
  * the call may have taken effect (R15).
  */
-import { SynodError, shortened } from '../base/errors.ts';
-import type { Code, Outcome } from '../base/errors.ts';
-import type { Reason } from '../base/reasons.ts';
+import { SynodError, shortened } from '#shared/base/errors.ts';
+import type { Code, Outcome } from '#shared/base/errors.ts';
+import type { Reason } from '#shared/base/reasons.ts';
 import { STATUS } from './server/response-headers.ts';
-import { OUTCOME_TRAILER, errorOf } from '../wire/status.ts';
-import type { ReceivedStatus } from '../wire/status.ts';
+import { OUTCOME_TRAILER, errorOf } from '#shared/wire/status.ts';
+import type { ReceivedStatus } from '#shared/wire/status.ts';
 
 export interface ErrorDetails {
   /** The address that was called; empty if none was. */

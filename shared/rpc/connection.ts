@@ -11,9 +11,9 @@ import type {
   Interceptor,
   ServiceError,
 } from '@grpc/grpc-js';
-import type { SynodError } from '../base/errors.ts';
-import { answerDecoder } from '../wire/raw.ts';
-import type { ReceivedStatus } from '../wire/status.ts';
+import type { SynodError } from '#shared/base/errors.ts';
+import { answerDecoder } from '#shared/wire/raw.ts';
+import type { ReceivedStatus } from '#shared/wire/status.ts';
 import { hostOf } from './loopback.ts';
 import { errorReader, UNREADABLE } from './call-error.ts';
 import { GuardedCredentials } from './guarded-credentials.ts';

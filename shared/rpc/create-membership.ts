@@ -2,15 +2,15 @@
  * Chooses from the settings how a role authenticates as a member: with TLS certificates or with the cluster's secret.
  */
 import { isIP } from 'node:net';
-import { SynodError } from '../base/errors.ts';
-import type { Log } from '../base/log.ts';
-import type { Header } from '../wire/codec/header.ts';
-import { hostPortText, isFixed } from '../process/config/values.ts';
-import type { HostPort, MemberList } from '../process/config/values.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import type { Log } from '#shared/base/log.ts';
+import type { Header } from '#shared/wire/codec/header.ts';
+import { hostPortText, isFixed } from '#shared/process/config/values.ts';
+import type { HostPort, MemberList } from '#shared/process/config/values.ts';
 import { hostOf, isLoopback } from './loopback.ts';
 import type { Membership } from './membership.ts';
 import { MembershipSecret } from './membership-secret.ts';
-import type { Metrics } from '../process/telemetry/metrics.ts';
+import type { Metrics } from '#shared/process/telemetry/metrics.ts';
 import { TlsMembership, usesTls } from './tls/membership.ts';
 import type { TlsConfig } from './tls/membership.ts';
 

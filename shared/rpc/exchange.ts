@@ -2,10 +2,10 @@
  * One HTTP request and its response, independent of the HTTP version. Handlers written against it serve both HTTP/1 and
  * HTTP/2.
  */
-import type { Memory, Permit } from '../base/budget.ts';
-import { messageOf, SynodError } from '../base/errors.ts';
-import type { Log } from '../base/log.ts';
-import type { Timing } from '../base/timing.ts';
+import type { Memory, Permit } from '#shared/base/budget.ts';
+import { messageOf, SynodError } from '#shared/base/errors.ts';
+import type { Log } from '#shared/base/log.ts';
+import type { Timing } from '#shared/base/timing.ts';
 
 /** HTTP headers, with names in lower case. */
 export type PageHeaders = Readonly<Record<string, string>>;

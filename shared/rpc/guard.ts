@@ -2,22 +2,22 @@
  * Turns a typed handler into a `Route` of the server. The guard checks the caller's permissions, decodes requests,
  * encodes responses, and converts anything that the handler throws or rejects with into a gRPC status.
  */
-import { InvariantError } from '../base/assert.ts';
-import { SynodError, messageOf } from '../base/errors.ts';
-import type { Log } from '../base/log.ts';
-import { realRandom, TIMER_MS_MAX } from '../process/clock.ts';
-import { Pieces } from '../wire/calls.ts';
-import type { BidiHandler, Call, ServerStreamHandler, Stream, UnaryHandler } from '../wire/calls.ts';
-import { ANONYMOUS } from '../wire/codec/header.ts';
-import type { Caller } from '../wire/codec/header.ts';
-import { CLUSTER_HEADER, codeNumber } from '../wire/status.ts';
-import type { Status } from '../wire/status.ts';
+import { InvariantError } from '#shared/base/assert.ts';
+import { SynodError, messageOf } from '#shared/base/errors.ts';
+import type { Log } from '#shared/base/log.ts';
+import { realRandom, TIMER_MS_MAX } from '#shared/process/clock.ts';
+import { Pieces } from '#shared/wire/calls.ts';
+import type { BidiHandler, Call, ServerStreamHandler, Stream, UnaryHandler } from '#shared/wire/calls.ts';
+import { ANONYMOUS } from '#shared/wire/codec/header.ts';
+import type { Caller } from '#shared/wire/codec/header.ts';
+import { CLUSTER_HEADER, codeNumber } from '#shared/wire/status.ts';
+import type { Status } from '#shared/wire/status.ts';
 import { MethodCounts } from './call-counts.ts';
 import type { CallCounts } from './call-counts.ts';
 import type { Method } from './methods.ts';
 import type { CallListener, Route, ServedCall } from './server/call.ts';
 import type { CallStatus, Fields } from './server/response-headers.ts';
-import { decodedBytesOf } from '../wire/raw.ts';
+import { decodedBytesOf } from '#shared/wire/raw.ts';
 
 /** With this many unsent bytes, a stream counts as full, and `send` returns false. */
 const WINDOW_BYTES = 64 * 1024;

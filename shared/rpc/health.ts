@@ -2,10 +2,13 @@
  * The standard gRPC health service. It reports only on the whole server, which clients request with an empty service
  * name.
  */
-import { SynodError } from '../base/errors.ts';
-import type { Stream } from '../wire/calls.ts';
-import { HealthCheckResponse_ServingStatus as Status, HealthService } from '../wire/gen/health/v1/health.ts';
-import type { HealthCheckRequest as Request, HealthCheckResponse as Response } from '../wire/gen/health/v1/health.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import type { Stream } from '#shared/wire/calls.ts';
+import { HealthCheckResponse_ServingStatus as Status, HealthService } from '#shared/wire/gen/health/v1/health.ts';
+import type {
+  HealthCheckRequest as Request,
+  HealthCheckResponse as Response,
+} from '#shared/wire/gen/health/v1/health.ts';
 import { withShortRequests } from './methods.ts';
 import type { ServedService } from './methods.ts';
 

@@ -3,13 +3,13 @@
  * operator. A caller without one is a client.
  */
 import { timingSafeEqual } from 'node:crypto';
-import { SynodError } from '../base/errors.ts';
-import { ANONYMOUS, SECRET_HOLDER } from '../wire/codec/header.ts';
-import type { Caller } from '../wire/codec/header.ts';
-import { requireRight, RIGHTS } from '../wire/rights.ts';
-import type { Rights } from '../wire/rights.ts';
-import { hostPortText } from '../process/config/values.ts';
-import type { HostPort } from '../process/config/values.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import { ANONYMOUS, SECRET_HOLDER } from '#shared/wire/codec/header.ts';
+import type { Caller } from '#shared/wire/codec/header.ts';
+import { requireRight, RIGHTS } from '#shared/wire/rights.ts';
+import type { Rights } from '#shared/wire/rights.ts';
+import { hostPortText } from '#shared/process/config/values.ts';
+import type { HostPort } from '#shared/process/config/values.ts';
 import type { CallHead } from './guard.ts';
 import { OPERATOR_HEADER, SECRET_HEADER } from './keyring.ts';
 import type { Membership, ServedPort } from './membership.ts';

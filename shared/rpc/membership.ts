@@ -1,8 +1,8 @@
 /** How members authenticate one another: with TLS certificates, or on loopback with a generated secret. */
-import type { Caller, Role } from '../wire/codec/header.ts';
-import type { Rights } from '../wire/rights.ts';
+import type { Caller, Role } from '#shared/wire/codec/header.ts';
+import type { Rights } from '#shared/wire/rights.ts';
 import type { SecuredPages } from './admin.ts';
-import type { HostPort } from '../process/config/values.ts';
+import type { HostPort } from '#shared/process/config/values.ts';
 import type { CallHead } from './guard.ts';
 import type { ChannelOptions } from './link/channel.ts';
 import type { ServeOptions } from './serve.ts';

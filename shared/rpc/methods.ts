@@ -3,8 +3,8 @@
  * them.
  */
 import type { ServiceDefinition } from '@grpc/grpc-js';
-import { messageOf, SynodError } from '../base/errors.ts';
-import type { BidiHandler, ServerStreamHandler, UnaryHandler } from '../wire/calls.ts';
+import { messageOf, SynodError } from '#shared/base/errors.ts';
+import type { BidiHandler, ServerStreamHandler, UnaryHandler } from '#shared/wire/calls.ts';
 
 /**
  * A method definition as the code generator emits it. Its serializers decide whether handlers see decoded messages or

@@ -5,7 +5,7 @@
  */
 import dns from 'node:dns';
 import type { LookupAddress } from 'node:dns';
-import { tracked } from '../process/lifecycle.ts';
+import { tracked } from '#shared/process/lifecycle.ts';
 import { hostOf } from './loopback.ts';
 
 /**

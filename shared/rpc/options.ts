@@ -1,7 +1,7 @@
 /** The options of all grpc-js channels, each with the reason why it differs from the default. */
 import { logVerbosity, setLogVerbosity } from '@grpc/grpc-js';
 import type { ChannelOptions } from '@grpc/grpc-js';
-import { LIMITS } from '../base/limits.ts';
+import { LIMITS } from '#shared/base/limits.ts';
 import { USUAL_TUNING } from './tuning.ts';
 import type { ChannelTuning } from './tuning.ts';
 

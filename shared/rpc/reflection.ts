@@ -5,9 +5,9 @@
 import { EventEmitter } from 'node:events';
 import { readFile } from 'node:fs/promises';
 import type { MethodDefinition } from '@grpc/grpc-js';
-import { isShortage } from '../base/disk.ts';
-import { SynodError, messageOf } from '../base/errors.ts';
-import type { BidiHandler, Stream } from '../wire/calls.ts';
+import { isShortage } from '#shared/base/disk.ts';
+import { SynodError, messageOf } from '#shared/base/errors.ts';
+import type { BidiHandler, Stream } from '#shared/wire/calls.ts';
 import { withShortRequests } from './methods.ts';
 import type { ServedService } from './methods.ts';
 

@@ -5,8 +5,8 @@ import type { TlsOptions } from 'node:tls';
 import type { Route } from './server/call.ts';
 import { GrpcServer } from './server/server.ts';
 import type { GrpcServerOptions } from './server/server.ts';
-import { isForMembers } from '../wire/rights.ts';
-import { statusOf, transportTrailers } from '../wire/status.ts';
+import { isForMembers } from '#shared/wire/rights.ts';
+import { statusOf, transportTrailers } from '#shared/wire/status.ts';
 import { bindError } from './bind-error.ts';
 import { connectionsMaxOf } from './descriptors.ts';
 import { callStatusOf, Guard, throwLater } from './guard.ts';
@@ -18,7 +18,7 @@ import type { ServedService } from './methods.ts';
 import { reflectionServices } from './reflection.ts';
 import { Admission } from './server/admission.ts';
 import { SERVER_LIMITS } from './server/limits.ts';
-import { SynodError } from '../base/errors.ts';
+import { SynodError } from '#shared/base/errors.ts';
 
 /**
  * Calls that are still running this long before the grace period ends are failed, so that their status can still be

@@ -1,12 +1,12 @@
 /** Decides how each listen address of a store is secured, and how its clients are authenticated. */
-import { SynodError } from '../base/errors.ts';
-import type { Log } from '../base/log.ts';
-import { hostPortText } from '../process/config/values.ts';
-import type { ListenUrl } from '../process/config/values.ts';
-import { ANONYMOUS } from '../wire/codec/header.ts';
-import type { Caller } from '../wire/codec/header.ts';
-import { requireRight } from '../wire/rights.ts';
-import type { Rights } from '../wire/rights.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import type { Log } from '#shared/base/log.ts';
+import { hostPortText } from '#shared/process/config/values.ts';
+import type { ListenUrl } from '#shared/process/config/values.ts';
+import { ANONYMOUS } from '#shared/wire/codec/header.ts';
+import type { Caller } from '#shared/wire/codec/header.ts';
+import { requireRight } from '#shared/wire/rights.ts';
+import type { Rights } from '#shared/wire/rights.ts';
 import type { CallHead } from './guard.ts';
 import { isLoopback } from './loopback.ts';
 import type { Membership, ServedPort } from './membership.ts';

@@ -1,11 +1,11 @@
 /** Converts protocol messages to trace events, for both their senders and their receivers. */
-import type { Batch } from '../base/batch.ts';
-import { isOpening } from '../machine/entry.ts';
-import { isFast } from '../paxos/ballot.ts';
-import type { FromAcceptor, LearnerToAcceptor, ToAcceptor, ToLearner, VoteRange } from '../paxos/messages.ts';
-import type { Answer, PeerMessage } from '../paxos/peers.ts';
-import { TRACE_LIMITS } from '../wire/codec/trace.ts';
-import type { TracedVotes, TraceMember, TraceMessage } from '../wire/codec/trace.ts';
+import type { Batch } from '#shared/base/batch.ts';
+import { isOpening } from '#shared/machine/entry.ts';
+import { isFast } from '#shared/paxos/ballot.ts';
+import type { FromAcceptor, LearnerToAcceptor, ToAcceptor, ToLearner, VoteRange } from '#shared/paxos/messages.ts';
+import type { Answer, PeerMessage } from '#shared/paxos/peers.ts';
+import { TRACE_LIMITS } from '#shared/wire/codec/trace.ts';
+import type { TracedVotes, TraceMember, TraceMessage } from '#shared/wire/codec/trace.ts';
 import { decodePayloadPrefix } from './proposal-match.ts';
 import type { TraceDraft, Tracer } from './tracer.ts';
 

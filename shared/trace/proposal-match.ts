@@ -2,9 +2,9 @@
  * Decides which events belong to one proposal: those that name it, those about a slot that it was put in, and phase 1 of its log, which
  * covers all slots. A value may be put in a slot again at a higher ballot, or in two slots (R12); all of these count.
  */
-import { copyOf } from '../base/bytes.ts';
-import { decodeEntry } from '../machine/entry.ts';
-import type { AnyTraceEvent, ProposalId } from '../wire/codec/trace.ts';
+import { copyOf } from '#shared/base/bytes.ts';
+import { decodeEntry } from '#shared/machine/entry.ts';
+import type { AnyTraceEvent, ProposalId } from '#shared/wire/codec/trace.ts';
 
 /** The values of the slots that an event is about. Called only if a trace follows one proposal. */
 export type TracedBatches = () => readonly TracedBatch[];

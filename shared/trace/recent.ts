@@ -3,10 +3,10 @@
  * therefore be cheap, so a step is converted to a trace event only when it is read. An idle cluster adds no steps, and
  * no decision depends on them.
  */
-import { RESERVED_LOG_PREFIX } from '../base/limits.ts';
-import { isStoreLog } from '../machine/stores.ts';
-import type { Note } from '../paxos/notes.ts';
-import type { AnyTraceEvent } from '../wire/codec/trace.ts';
+import { RESERVED_LOG_PREFIX } from '#shared/base/limits.ts';
+import { isStoreLog } from '#shared/machine/stores.ts';
+import type { Note } from '#shared/paxos/notes.ts';
+import type { AnyTraceEvent } from '#shared/wire/codec/trace.ts';
 
 export const RECENT_LIMITS = {
   /** The capacity of the ring buffer of the newest steps. */

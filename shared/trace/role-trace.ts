@@ -1,7 +1,7 @@
 /** Shared by the traces of all roles: how a machine is traced, and how its notes are recorded. */
-import type { Note } from '../paxos/notes.ts';
-import type { Machine, Moment } from '../base/step.ts';
-import type { TraceMember } from '../wire/codec/trace.ts';
+import type { Note } from '#shared/paxos/notes.ts';
+import type { Machine, Moment } from '#shared/base/step.ts';
+import type { TraceMember } from '#shared/wire/codec/trace.ts';
 import type { TraceDraft, Tracer } from './tracer.ts';
 
 /** The trace of one machine: called before every event, and for every effect after the machine's step. */

@@ -6,10 +6,10 @@
  * budget left, no events are created either. On a busy cluster, use filters, or see a sample. A filter that matches little keeps
  * its budget, so every event is created then, once for all followers.
  */
-import { Fifo } from '../base/fifo.ts';
-import { RESERVED_LOG_PREFIX } from '../base/limits.ts';
-import { STORE_LOG_PREFIX } from '../machine/stores.ts';
-import type { AnyTraceEvent, TraceFilter } from '../wire/codec/trace.ts';
+import { Fifo } from '#shared/base/fifo.ts';
+import { RESERVED_LOG_PREFIX } from '#shared/base/limits.ts';
+import { STORE_LOG_PREFIX } from '#shared/machine/stores.ts';
+import type { AnyTraceEvent, TraceFilter } from '#shared/wire/codec/trace.ts';
 import { ProposalMatch, proposalsIn } from './proposal-match.ts';
 import type { TracedBatches, TracedProposals } from './proposal-match.ts';
 import { Recent } from './recent.ts';

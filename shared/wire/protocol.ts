@@ -2,7 +2,7 @@
  * The protocol version, which decides which builds may run in one cluster. docs/internals/protocol.md says when to
  * raise it.
  */
-import { SynodError } from '../base/errors.ts';
+import { SynodError } from '#shared/base/errors.ts';
 
 /**
  * Members work together only if their builds have the same version. The Helm chart and the Python acceptor have copies

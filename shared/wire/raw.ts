@@ -7,7 +7,7 @@
  * Other methods use the generated decoder, but a malformed request yields an error object instead of an exception. gRPC
  * would turn an exception into a bare INTERNAL, whereas the caller needs INVALID_ARGUMENT and the cause (R15).
  */
-import { messageOf, SynodError } from '../base/errors.ts';
+import { messageOf, SynodError } from '#shared/base/errors.ts';
 import { PARTS_MAX, decodeCounting, decodeLimited } from './parts.ts';
 
 /**

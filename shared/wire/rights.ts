@@ -2,7 +2,7 @@
  * The authorization table: which roles may call each method. Every server's guard enforces it, and
  * docs/reference/rights.md documents it. A method missing from the table is a compile error.
  */
-import { SynodError } from '../base/errors.ts';
+import { SynodError } from '#shared/base/errors.ts';
 import { ANONYMOUS } from './codec/header.ts';
 import type { Caller } from './codec/header.ts';
 import { AcceptorServiceService } from './gen/synod/v1/acceptor_service.ts';

@@ -2,10 +2,10 @@
  * Converts between SynodErrors and gRPC statuses. Trailers contain what a status cannot say: whether the outcome is
  * known (R15), the reason, and which member to ask instead.
  */
-import { messageOf, shortened, SynodError } from '../base/errors.ts';
-import type { Code, Outcome } from '../base/errors.ts';
-import { InvariantError } from '../base/assert.ts';
-import { parseReason, reasonToSend } from '../base/reasons.ts';
+import { messageOf, shortened, SynodError } from '#shared/base/errors.ts';
+import type { Code, Outcome } from '#shared/base/errors.ts';
+import { InvariantError } from '#shared/base/assert.ts';
+import { parseReason, reasonToSend } from '#shared/base/reasons.ts';
 
 /** Whether a failed request may have taken effect: `none` or `unknown`. */
 export const OUTCOME_TRAILER = 'synod-outcome';

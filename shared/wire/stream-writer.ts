@@ -5,7 +5,7 @@
  * message that does not fit into the queue is dropped, and the owner is notified. It can then close the stream, or
  * carry on if the protocol tolerates the loss.
  */
-import { Fifo } from '../base/fifo.ts';
+import { Fifo } from '#shared/base/fifo.ts';
 import type { Stream } from './calls.ts';
 
 /** The part of a stream that the writer uses. The writer overwrites its `onDrain`. */

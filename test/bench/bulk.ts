@@ -1,6 +1,6 @@
 /** The cases of `bench compare` that list or delete many keys. Responses are checked outside the timed section. */
-import { DeleteRangeRequest, KVService, RangeRequest } from '../../shared/wire/gen-store/etcd/rpc.ts';
-import type { RangeResponse } from '../../shared/wire/gen-store/etcd/rpc.ts';
+import { DeleteRangeRequest, KVService, RangeRequest } from '#shared/wire/gen-store/etcd/rpc.ts';
+import type { RangeResponse } from '#shared/wire/gen-store/etcd/rpc.ts';
 import type { Run } from './compare-report.ts';
 import { KEY_BYTES, VALUE_BYTES } from './key-space.ts';
 import { callAll, putAll, requestOf } from './loads.ts';

@@ -4,7 +4,7 @@
  */
 import { fork } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
-import { connect } from '../../shared/client/index.ts';
+import { connect } from '#shared/client/index.ts';
 import type { BenchOptions } from './options.ts';
 import type { RoleUsage } from './resources.ts';
 import { Watch } from './resources.ts';

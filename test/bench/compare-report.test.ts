@@ -1,6 +1,6 @@
 // Goal: `npm run bench -- compare` reports the ratios that it measured, and misses no lost write. Method: known figures.
 import { describe, expect, test } from '@jest/globals';
-import { KVService, LeaseService, RangeResponse, TxnResponse } from '../../shared/wire/gen-store/etcd/rpc.ts';
+import { KVService, LeaseService, RangeResponse, TxnResponse } from '#shared/wire/gen-store/etcd/rpc.ts';
 import { isPage } from './bulk.ts';
 import { compareLines, comparePlot, compareRows } from './compare-report.ts';
 import type { CompareResult, Figures, Pairs } from './compare-report.ts';

@@ -3,15 +3,15 @@
  * rows. Both replicas are in this process and on one disk, so network time is not included.
  */
 import { join } from 'node:path';
-import { Batch } from '../../shared/base/batch.ts';
-import { counters } from '../../shared/machine/counters.ts';
-import { encodeEntry } from '../../shared/machine/entry.ts';
-import type { Entry } from '../../shared/machine/entry.ts';
-import { encodeJson } from '../../shared/machine/json.ts';
+import { Batch } from '#shared/base/batch.ts';
+import { counters } from '#shared/machine/counters.ts';
+import { encodeEntry } from '#shared/machine/entry.ts';
+import type { Entry } from '#shared/machine/entry.ts';
+import { encodeJson } from '#shared/machine/json.ts';
 import { COPY_LIMITS } from '../../services/learner/copy/receive.ts';
-import { openReplica } from '../../shared/replica/lmdb/open.ts';
-import { inParts } from '../../shared/replica/copies.ts';
-import type { Replica } from '../../shared/replica/replica.ts';
+import { openReplica } from '#shared/replica/lmdb/open.ts';
+import { inParts } from '#shared/replica/copies.ts';
+import type { Replica } from '#shared/replica/replica.ts';
 
 export interface CopyResult {
   readonly commands: number;

@@ -5,11 +5,11 @@
 import { readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Cluster } from '../../services/local/cluster.ts';
-import { connect as connectClient } from '../../shared/client/index.ts';
-import { messageOf, SynodError } from '../../shared/base/errors.ts';
-import { encodeJson } from '../../shared/machine/json.ts';
-import { connect } from '../../shared/rpc/connection.ts';
-import { KVService, PutRequest } from '../../shared/wire/gen-store/etcd/rpc.ts';
+import { connect as connectClient } from '#shared/client/index.ts';
+import { messageOf, SynodError } from '#shared/base/errors.ts';
+import { encodeJson } from '#shared/machine/json.ts';
+import { connect } from '#shared/rpc/connection.ts';
+import { KVService, PutRequest } from '#shared/wire/gen-store/etcd/rpc.ts';
 import { STREAMS } from './cases.ts';
 import { isBounded, mib } from './report.ts';
 import { runLoad, wait } from './workers.ts';

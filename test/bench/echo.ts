@@ -4,7 +4,7 @@
  */
 import { Server, ServerCredentials } from '@grpc/grpc-js';
 import type { ServerDuplexStream, ServerUnaryCall, sendUnaryData } from '@grpc/grpc-js';
-import { ProposerServiceService } from '../../shared/wire/gen/synod/v1/proposer_service.ts';
+import { ProposerServiceService } from '#shared/wire/gen/synod/v1/proposer_service.ts';
 import type {
   OpenSessionRequest,
   OpenSessionResponse,
@@ -12,7 +12,7 @@ import type {
   ProposeResponse,
   ProposeStreamRequest,
   ProposeStreamResponse,
-} from '../../shared/wire/gen/synod/v1/proposer_service.ts';
+} from '#shared/wire/gen/synod/v1/proposer_service.ts';
 
 const WINDOW = 1_024;
 const ballot = { round: 1, proposer: 1, incarnation: Buffer.alloc(8, 1), kind: 2 } as const;

@@ -1,7 +1,7 @@
 /** Generates puts with etcd's own `tools/benchmark`, which shares no code with Synod. */
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
-import { SynodError } from '../../shared/base/errors.ts';
+import { SynodError } from '#shared/base/errors.ts';
 import type { Run } from './compare-report.ts';
 import { KEY_BYTES } from './key-space.ts';
 import { CONNECTIONS } from './loads.ts';

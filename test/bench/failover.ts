@@ -2,7 +2,7 @@
  * Measures failover time: from `kill -9` of a log's leader to the first response to a proposal that was sent after the
  * kill.
  */
-import { ClientError, connect } from '../../shared/client/index.ts';
+import { ClientError, connect } from '#shared/client/index.ts';
 import { median } from './histogram.ts';
 import { makeValue } from './messages.ts';
 import type { Failure } from './messages.ts';

@@ -5,10 +5,10 @@
  */
 import { join } from 'node:path';
 import { startCluster } from '../../services/local/cluster.ts';
-import { messageOf, SynodError } from '../../shared/base/errors.ts';
-import { faults } from '../../shared/client/faults.ts';
-import { ClientError, connect } from '../../shared/client/index.ts';
-import type { Proposed, SynodClient } from '../../shared/client/index.ts';
+import { messageOf, SynodError } from '#shared/base/errors.ts';
+import { faults } from '#shared/client/faults.ts';
+import { ClientError, connect } from '#shared/client/index.ts';
+import type { Proposed, SynodClient } from '#shared/client/index.ts';
 import { Histogram, median } from './histogram.ts';
 import { makeValue } from './messages.ts';
 import type { Failure } from './messages.ts';

@@ -2,7 +2,7 @@
  * A child process that follows the traces of all roles, as `synodctl trace` does. When told to stop, it reports how
  * many events it received.
  */
-import { mergeTraces } from '../../shared/client/trace.ts';
+import { mergeTraces } from '#shared/client/trace.ts';
 
 export interface Followed {
   readonly kind: 'ready' | 'ended';

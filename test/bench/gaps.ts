@@ -14,10 +14,10 @@
  * etcd loses its leading member. Synod loses either the leading proposer alone, or one of three hosts: that proposer, a
  * learner and an acceptor.
  */
-import { securedBy } from '../../shared/client/tls.ts';
-import { connect } from '../../shared/rpc/connection.ts';
-import type { Connection } from '../../shared/rpc/connection.ts';
-import { KVService, PutRequest } from '../../shared/wire/gen-store/etcd/rpc.ts';
+import { securedBy } from '#shared/client/tls.ts';
+import { connect } from '#shared/rpc/connection.ts';
+import type { Connection } from '#shared/rpc/connection.ts';
+import { KVService, PutRequest } from '#shared/wire/gen-store/etcd/rpc.ts';
 import { eventually } from '../support/cluster.ts';
 import type { Side, Store, Victim } from './sides.ts';
 import { checkVersions } from './versions.ts';

@@ -3,7 +3,7 @@
  * holds.
  */
 import { randomBytes } from 'node:crypto';
-import { KVService, PutRequest, RangeRequest } from '../../shared/wire/gen-store/etcd/rpc.ts';
+import { KVService, PutRequest, RangeRequest } from '#shared/wire/gen-store/etcd/rpc.ts';
 import type { Request } from './load-connection.ts';
 import { callAll, putAll, requestOf, updateOf } from './loads.ts';
 import type { Call, Operation } from './loads.ts';

@@ -6,7 +6,7 @@ import { hash, randomBytes } from 'node:crypto';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Cluster } from '../../services/local/cluster.ts';
-import { KVService, RangeRequest } from '../../shared/wire/gen-store/etcd/rpc.ts';
+import { KVService, RangeRequest } from '#shared/wire/gen-store/etcd/rpc.ts';
 import { eventually } from '../support/cluster.ts';
 import { callAll, putAll } from './loads.ts';
 import type { BenchOptions } from './options.ts';

@@ -6,7 +6,7 @@ import { connect } from 'node:net';
 import type { Socket } from 'node:net';
 import { connect as connectTls } from 'node:tls';
 import type { SecureContext } from 'node:tls';
-import { FLAG, FRAME, HEAD_BYTES, PAYLOAD_BYTES_MAX, PREFACE, WINDOW_BYTES } from '../../shared/rpc/server/frames.ts';
+import { FLAG, FRAME, HEAD_BYTES, PAYLOAD_BYTES_MAX, PREFACE, WINDOW_BYTES } from '#shared/rpc/server/frames.ts';
 import { eventually } from '../support/cluster.ts';
 import { wait } from './workers.ts';
 

@@ -2,9 +2,9 @@
 import { readFileSync } from 'node:fs';
 import { createSecureContext } from 'node:tls';
 import { portOf } from '../../services/local/layout.ts';
-import { connect } from '../../shared/client/index.ts';
-import type { SynodClient, TlsFiles } from '../../shared/client/index.ts';
-import { framed } from '../../shared/rpc/server/output.ts';
+import { connect } from '#shared/client/index.ts';
+import type { SynodClient, TlsFiles } from '#shared/client/index.ts';
+import { framed } from '#shared/rpc/server/output.ts';
 import {
   Compare_CompareResult,
   Compare_CompareTarget,
@@ -15,10 +15,10 @@ import {
   TxnRequest,
   WatchCreateRequest,
   WatchService,
-} from '../../shared/wire/gen-store/etcd/rpc.ts';
-import type { RequestOp } from '../../shared/wire/gen-store/etcd/rpc.ts';
-import { ProposerServiceService } from '../../shared/wire/gen/synod/v1/proposer_service.ts';
-import type { ProposeRequest } from '../../shared/wire/gen/synod/v1/proposer_service.ts';
+} from '#shared/wire/gen-store/etcd/rpc.ts';
+import type { RequestOp } from '#shared/wire/gen-store/etcd/rpc.ts';
+import { ProposerServiceService } from '#shared/wire/gen/synod/v1/proposer_service.ts';
+import type { ProposeRequest } from '#shared/wire/gen/synod/v1/proposer_service.ts';
 import { STREAMS } from './cases.ts';
 import { allWork, drain, LoadConnection } from './load-connection.ts';
 import type { Load, Request } from './load-connection.ts';

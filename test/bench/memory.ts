@@ -5,9 +5,9 @@
 import { join } from 'node:path';
 import { startCluster } from '../../services/local/cluster.ts';
 import type { Cluster } from '../../services/local/cluster.ts';
-import { SynodError } from '../../shared/base/errors.ts';
-import { connect } from '../../shared/client/index.ts';
-import { encodeJson } from '../../shared/machine/json.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import { connect } from '#shared/client/index.ts';
+import { encodeJson } from '#shared/machine/json.ts';
 import { KEPT_BYTES, sizes } from './disks.ts';
 import { median } from './histogram.ts';
 import { prepareStore, PUT, putsTogether, storeLoad, streamLoad } from './loads.ts';

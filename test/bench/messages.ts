@@ -1,6 +1,6 @@
 /** The messages between the benchmark and its client processes, and the format of the values that they propose. */
-import type { TlsFiles } from '../../shared/client/index.ts';
-import type { Outcome } from '../../shared/base/errors.ts';
+import type { TlsFiles } from '#shared/client/index.ts';
+import type { Outcome } from '#shared/base/errors.ts';
 import type { HistogramState } from './histogram.ts';
 
 export interface Job {

@@ -4,14 +4,14 @@
 import { randomBytes } from 'node:crypto';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { programFile } from '../../shared/process/package-files.ts';
+import { programFile } from '#shared/process/package-files.ts';
 import { NO_TLS, certify, filesFor, tlsVariables } from '../../services/local/certificates.ts';
 import type { Cluster } from '../../services/local/cluster.ts';
 import { disposeOnce } from '../../services/local/launcher.ts';
 import { ROLES, claimPortBase, layout } from '../../services/local/layout.ts';
 import type { Member, Role } from '../../services/local/layout.ts';
 import { RoleProcess } from '../../services/local/role-process.ts';
-import { showSecrets } from '../../shared/rpc/keyring.ts';
+import { showSecrets } from '#shared/rpc/keyring.ts';
 import { eventually } from '../support/cluster.ts';
 import { createCluster } from '../support/init.ts';
 

@@ -1,6 +1,6 @@
 /** The command line of the benchmark. */
 import { parseArgs } from 'node:util';
-import { SynodError } from '../../shared/base/errors.ts';
+import { SynodError } from '#shared/base/errors.ts';
 
 export interface BenchOptions {
   readonly what:

@@ -5,8 +5,8 @@
 import { once } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { isMainThread, parentPort, Worker, workerData } from 'node:worker_threads';
-import { connect } from '../../shared/rpc/connection.ts';
-import { KVService, PutRequest } from '../../shared/wire/gen-store/etcd/rpc.ts';
+import { connect } from '#shared/rpc/connection.ts';
+import { KVService, PutRequest } from '#shared/wire/gen-store/etcd/rpc.ts';
 import { median } from './histogram.ts';
 
 interface Job {

@@ -5,9 +5,9 @@
  */
 import { rm } from 'node:fs/promises';
 import type { ClusterOptions } from '../../services/local/cluster.ts';
-import { LIMITS } from '../../shared/base/limits.ts';
-import { ClientError, connect } from '../../shared/client/index.ts';
-import type { SynodClient } from '../../shared/client/index.ts';
+import { LIMITS } from '#shared/base/limits.ts';
+import { ClientError, connect } from '#shared/client/index.ts';
+import type { SynodClient } from '#shared/client/index.ts';
 import { eventually } from '../support/until.ts';
 import { median } from './histogram.ts';
 import { makeValue } from './messages.ts';

@@ -2,8 +2,8 @@
 import { readFileSync } from 'node:fs';
 import type { Cluster, Member } from '../../services/local/cluster.ts';
 import { portOf } from '../../services/local/layout.ts';
-import { framed } from '../../shared/rpc/server/output.ts';
-import { KVService, PutRequest } from '../../shared/wire/gen-store/etcd/rpc.ts';
+import { framed } from '#shared/rpc/server/output.ts';
+import { KVService, PutRequest } from '#shared/wire/gen-store/etcd/rpc.ts';
 import { allWork, drain, LoadConnection } from './load-connection.ts';
 import type { Load } from './load-connection.ts';
 import { getOf, WATCHERS, watchersLoad } from './loads.ts';

@@ -10,8 +10,8 @@ import type { Cluster, ClusterOptions, Member } from '../../services/local/clust
 import { idsUpTo, ROLES } from '../../services/local/layout.ts';
 import { processIo } from '../../services/cli/io.ts';
 import { run as runSynodctl } from '../../services/cli/program.ts';
-import { faults } from '../../shared/client/faults.ts';
-import { storeLog } from '../../shared/kv/log.ts';
+import { faults } from '#shared/client/faults.ts';
+import { storeLog } from '#shared/kv/log.ts';
 import { markdown } from './compare-report.ts';
 import { noCase } from './options.ts';
 import type { BenchOptions } from './options.ts';

@@ -9,12 +9,12 @@ import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { Server, ServerCredentials } from '@grpc/grpc-js';
 import type { ServerDuplexStream, ServerUnaryCall, sendUnaryData } from '@grpc/grpc-js';
-import { GrpcServer } from '../../shared/rpc/server/server.ts';
+import { GrpcServer } from '#shared/rpc/server/server.ts';
 import { ECHO } from './server.ts';
 import type { ServerKind } from './server.ts';
-import { Guard, throwLater } from '../../shared/rpc/guard.ts';
-import type { BidiHandler } from '../../shared/wire/calls.ts';
-import { statusOf } from '../../shared/wire/status.ts';
+import { Guard, throwLater } from '#shared/rpc/guard.ts';
+import type { BidiHandler } from '#shared/wire/calls.ts';
+import { statusOf } from '#shared/wire/status.ts';
 import { silentLog } from '../support/silent-log.ts';
 
 interface Keys {

@@ -3,18 +3,18 @@
  * values.
  */
 import type { Cluster } from '../../services/local/cluster.ts';
-import { clientHeader } from '../../shared/client/client.ts';
-import { errorReader } from '../../shared/client/errors.ts';
-import { securedBy } from '../../shared/client/tls.ts';
-import { messageOf } from '../../shared/base/errors.ts';
-import { connect } from '../../shared/rpc/connection.ts';
-import type { Connection } from '../../shared/rpc/connection.ts';
-import { AcceptorServiceService } from '../../shared/wire/gen/synod/v1/acceptor_service.ts';
-import { ConfigurationServiceService } from '../../shared/wire/gen/synod/v1/configuration_service.ts';
-import type { GetResponse } from '../../shared/wire/gen/synod/v1/configuration_service.ts';
-import { LearnerServiceService } from '../../shared/wire/gen/synod/v1/learner_service.ts';
-import { Leading } from '../../shared/wire/gen/synod/v1/proposer.ts';
-import { ProposerServiceService } from '../../shared/wire/gen/synod/v1/proposer_service.ts';
+import { clientHeader } from '#shared/client/client.ts';
+import { errorReader } from '#shared/client/errors.ts';
+import { securedBy } from '#shared/client/tls.ts';
+import { messageOf } from '#shared/base/errors.ts';
+import { connect } from '#shared/rpc/connection.ts';
+import type { Connection } from '#shared/rpc/connection.ts';
+import { AcceptorServiceService } from '#shared/wire/gen/synod/v1/acceptor_service.ts';
+import { ConfigurationServiceService } from '#shared/wire/gen/synod/v1/configuration_service.ts';
+import type { GetResponse } from '#shared/wire/gen/synod/v1/configuration_service.ts';
+import { LearnerServiceService } from '#shared/wire/gen/synod/v1/learner_service.ts';
+import { Leading } from '#shared/wire/gen/synod/v1/proposer.ts';
+import { ProposerServiceService } from '#shared/wire/gen/synod/v1/proposer_service.ts';
 import { readValue } from './messages.ts';
 import type { Failure } from './messages.ts';
 import { wait } from './workers.ts';

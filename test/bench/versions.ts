@@ -2,9 +2,9 @@
  * Checks that each acknowledged put took effect exactly once. A key's version counts its puts, and the store's revision
  * counts all writes.
  */
-import { SynodError } from '../../shared/base/errors.ts';
-import { KVService, RangeRequest } from '../../shared/wire/gen-store/etcd/rpc.ts';
-import type { RangeResponse } from '../../shared/wire/gen-store/etcd/rpc.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import { KVService, RangeRequest } from '#shared/wire/gen-store/etcd/rpc.ts';
+import type { RangeResponse } from '#shared/wire/gen-store/etcd/rpc.ts';
 import { at, CALL } from './sides.ts';
 import type { Store } from './sides.ts';
 

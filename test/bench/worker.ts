@@ -2,9 +2,9 @@
  * A client process of the benchmark. It proposes as fast as its lanes allow and records each latency. The parent
  * controls it by messages.
  */
-import { ClientError, connect } from '../../shared/client/index.ts';
-import type { SynodClient } from '../../shared/client/index.ts';
-import { messageOf } from '../../shared/base/errors.ts';
+import { ClientError, connect } from '#shared/client/index.ts';
+import type { SynodClient } from '#shared/client/index.ts';
+import { messageOf } from '#shared/base/errors.ts';
 import { Histogram } from './histogram.ts';
 import { makeValue } from './messages.ts';
 import type { Done, Failure, FromWorker, Job, ToWorker } from './messages.ts';

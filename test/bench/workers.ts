@@ -2,8 +2,8 @@
 import { fork } from 'node:child_process';
 import type { ChildProcess } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
-import { SynodError } from '../../shared/base/errors.ts';
-import type { TlsFiles } from '../../shared/client/index.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import type { TlsFiles } from '#shared/client/index.ts';
 import { Histogram } from './histogram.ts';
 import type { Done, FromWorker, Job, ToWorker } from './messages.ts';
 

@@ -11,7 +11,7 @@ import { get as getSecurely } from 'node:https';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
-import type { TlsFiles } from '../../shared/client/index.ts';
+import type { TlsFiles } from '#shared/client/index.ts';
 import { startCluster } from '../../services/local/cluster.ts';
 import type { Cluster, Member, Role, Shape } from '../../services/local/cluster.ts';
 

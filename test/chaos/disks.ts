@@ -15,7 +15,7 @@ import {
   writeSync,
 } from 'node:fs';
 import { join } from 'node:path';
-import { messageOf } from '../../shared/base/errors.ts';
+import { messageOf } from '#shared/base/errors.ts';
 import { ANSWER_MS_MAX, BALLAST, nameOf, PATIENCE_MS, within } from './crew.ts';
 import type { Crew, Member } from './crew.ts';
 import type { Fault, FaultKind, FaultContext, Skipped } from './fault.ts';

@@ -4,10 +4,10 @@
  * keeps receiving proposals that it cannot get chosen.
  */
 import type { Prng } from '../support/prng.ts';
-import { SynodError } from '../../shared/base/errors.ts';
-import { faults } from '../../shared/client/faults.ts';
-import type { FaultPeer, NewFault } from '../../shared/client/faults.ts';
-import type { TlsFiles } from '../../shared/client/index.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import { faults } from '#shared/client/faults.ts';
+import type { FaultPeer, NewFault } from '#shared/client/faults.ts';
+import type { TlsFiles } from '#shared/client/index.ts';
 import { nameOf, pause } from './crew.ts';
 import type { Crew, Member } from './crew.ts';
 import type { Fault, FaultKind, FaultContext } from './fault.ts';

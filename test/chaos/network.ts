@@ -4,7 +4,7 @@
  */
 import { execFileSync, spawn } from 'node:child_process';
 import type { Prng } from '../support/prng.ts';
-import { messageOf } from '../../shared/base/errors.ts';
+import { messageOf } from '#shared/base/errors.ts';
 import { nameOf } from './crew.ts';
 import type { Member } from './crew.ts';
 import type { Fault, FaultKind, FaultContext, Skipped } from './fault.ts';

@@ -3,7 +3,7 @@ import { parseArgs } from 'node:util';
 import type { Shape } from '../../services/local/cluster.ts';
 import { idsUpTo } from '../../services/local/layout.ts';
 import { Prng } from '../support/prng.ts';
-import { quorumSystem } from '../../shared/paxos/quorum/setting.ts';
+import { quorumSystem } from '#shared/paxos/quorum/setting.ts';
 
 export interface ChaosOptions {
   readonly seconds: number;

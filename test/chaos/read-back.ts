@@ -1,12 +1,12 @@
 /** Reads every log of a run from every learner, slot by slot, after all faults have been undone. */
-import { clientHeader } from '../../shared/client/client.ts';
-import { errorReader } from '../../shared/client/errors.ts';
-import { ClientError, connect } from '../../shared/client/index.ts';
-import type { SynodClient } from '../../shared/client/index.ts';
-import { securedBy } from '../../shared/client/tls.ts';
-import type { CounterList } from '../../shared/machine/counters.ts';
-import { connect as connectTo } from '../../shared/rpc/connection.ts';
-import { LearnerServiceService } from '../../shared/wire/gen/synod/v1/learner_service.ts';
+import { clientHeader } from '#shared/client/client.ts';
+import { errorReader } from '#shared/client/errors.ts';
+import { ClientError, connect } from '#shared/client/index.ts';
+import type { SynodClient } from '#shared/client/index.ts';
+import { securedBy } from '#shared/client/tls.ts';
+import type { CounterList } from '#shared/machine/counters.ts';
+import { connect as connectTo } from '#shared/rpc/connection.ts';
+import { LearnerServiceService } from '#shared/wire/gen/synod/v1/learner_service.ts';
 import type { Learned } from '../support/history.ts';
 import { PATIENCE_MS, within } from './crew.ts';
 import type { Crew, Member } from './crew.ts';

@@ -4,13 +4,13 @@
  */
 import { dirname, join } from 'node:path';
 import { connect } from 'node:tls';
-import { KeyDirectory } from '../../shared/ops/cert/key-directory.ts';
-import { holderFor } from '../../shared/ops/cert/keys.ts';
-import type { Keys } from '../../shared/ops/cert/keys.ts';
-import { issueCertificates } from '../../shared/ops/cert/provide.ts';
-import { certificatesIn } from '../../shared/ops/cert/read.ts';
-import { HOST } from '../../shared/client/local-ports.ts';
-import { MEMBERS_PORT } from '../../shared/rpc/tls/membership.ts';
+import { KeyDirectory } from '#shared/ops/cert/key-directory.ts';
+import { holderFor } from '#shared/ops/cert/keys.ts';
+import type { Keys } from '#shared/ops/cert/keys.ts';
+import { issueCertificates } from '#shared/ops/cert/provide.ts';
+import { certificatesIn } from '#shared/ops/cert/read.ts';
+import { HOST } from '#shared/client/local-ports.ts';
+import { MEMBERS_PORT } from '#shared/rpc/tls/membership.ts';
 import { ANSWER_MS_MAX, nameOf, PATIENCE_MS, pause, pemOf, within } from './crew.ts';
 import type { Crew, Member } from './crew.ts';
 import type { FaultKind, FaultContext } from './fault.ts';

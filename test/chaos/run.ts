@@ -6,7 +6,7 @@ import { setMaxListeners } from 'node:events';
 import { judgeStore } from '../linear/store/judge.ts';
 import type { StoreHistory } from '../linear/store/history.ts';
 import { Prng } from '../support/prng.ts';
-import { SynodError, messageOf } from '../../shared/base/errors.ts';
+import { SynodError, messageOf } from '#shared/base/errors.ts';
 import { CHANGE, Changes, LOST_DISK } from './changes.ts';
 import { ANSWER_MS_MAX, Crew, nameOf, PATIENCE_MS, pause, within } from './crew.ts';
 import type { Shape } from './crew.ts';

@@ -5,10 +5,10 @@
  */
 import { setMaxListeners } from 'node:events';
 import { Prng } from '../support/prng.ts';
-import { ClientError, connect } from '../../shared/client/index.ts';
-import type { Page, ProposeStream, Proposed, SynodClient } from '../../shared/client/index.ts';
-import { messageOf } from '../../shared/base/errors.ts';
-import type { CounterResult } from '../../shared/machine/counters.ts';
+import { ClientError, connect } from '#shared/client/index.ts';
+import type { Page, ProposeStream, Proposed, SynodClient } from '#shared/client/index.ts';
+import { messageOf } from '#shared/base/errors.ts';
+import type { CounterResult } from '#shared/machine/counters.ts';
 import type { LogOp } from '../linear/models.ts';
 import type { Crew } from './crew.ts';
 import { pause } from './crew.ts';

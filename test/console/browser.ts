@@ -8,7 +8,7 @@ import type * as Playwright from 'playwright-core';
 import { RIGHTS } from '../../services/console/api/protocol.ts';
 import { startConsole } from '../../services/console/server/console.ts';
 import type { ConsoleOptions, RunningConsole } from '../../services/console/server/console.ts';
-import { SynodError } from '../../shared/base/errors.ts';
+import { SynodError } from '#shared/base/errors.ts';
 import { eventually, ROOT } from '../support/cluster.ts';
 
 const require = createRequire(import.meta.url);

@@ -2,7 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Page } from 'playwright-core';
 import type { Cluster } from '../../services/local/cluster.ts';
-import type { SynodClient } from '../../shared/client/index.ts';
+import type { SynodClient } from '#shared/client/index.ts';
 
 interface Stage {
   /** It shows the overview. */

@@ -9,9 +9,9 @@ import type { ConsoleOptions, RunningConsole } from '../../services/console/serv
 import type { Processes } from '../../services/console/server/route.ts';
 import { startTestCluster } from '../../services/local/embedded/testing.ts';
 import type { TestCluster } from '../../services/local/embedded/testing.ts';
-import { faults } from '../../shared/client/faults.ts';
-import { decodeJson, encodeJson } from '../../shared/machine/json.ts';
-import { parseEndpoints } from '../../shared/ops/endpoints.ts';
+import { faults } from '#shared/client/faults.ts';
+import { decodeJson, encodeJson } from '#shared/machine/json.ts';
+import { parseEndpoints } from '#shared/ops/endpoints.ts';
 import { eventually } from '../support/cluster.ts';
 import {
   barriersOf,

@@ -5,10 +5,10 @@ import type { RunningConsole } from '../../services/console/server/console.ts';
 import { Secrets } from '../../services/learner/etcd/secrets.ts';
 import { startTestCluster } from '../../services/local/embedded/testing.ts';
 import type { TestCluster } from '../../services/local/embedded/testing.ts';
-import type { SynodClient } from '../../shared/client/index.ts';
-import { StoreClient } from '../../shared/client/store/client.ts';
-import { createStore } from '../../shared/client/store/store.ts';
-import { LeaseService } from '../../shared/wire/gen-store/etcd/rpc.ts';
+import type { SynodClient } from '#shared/client/index.ts';
+import { StoreClient } from '#shared/client/store/client.ts';
+import { createStore } from '#shared/client/store/store.ts';
+import { LeaseService } from '#shared/wire/gen-store/etcd/rpc.ts';
 import { barriersOf, englishIn, HANGS_MS, launchBrowser, openTab, patiently, testConsole } from './browser.ts';
 import { turnLoginOn } from './users.ts';
 

@@ -1,8 +1,8 @@
 /** The users of a store, for tests of the console. */
-import { withStore } from '../../shared/client/store/client.ts';
-import { spanOf } from '../../shared/client/store/keys.ts';
-import { Permission_Type } from '../../shared/wire/gen-store/etcd/auth.ts';
-import { AuthService, AuthUserAddRequest } from '../../shared/wire/gen-store/etcd/rpc.ts';
+import { withStore } from '#shared/client/store/client.ts';
+import { spanOf } from '#shared/client/store/keys.ts';
+import { Permission_Type } from '#shared/wire/gen-store/etcd/auth.ts';
+import { AuthService, AuthUserAddRequest } from '#shared/wire/gen-store/etcd/rpc.ts';
 import { HANGS_MS } from './browser.ts';
 
 /** Adds the users root and ann, both with the password `pw`. Ann may read and write the keys with these prefixes. */

@@ -2,7 +2,7 @@
  * Formats and checks budget.txt: the expected counts, with a column for each scene (a measured workload) and a row for
  * each count.
  */
-import { table } from '../../shared/ops/table.ts';
+import { table } from '#shared/ops/table.ts';
 import type { Counted } from './scenes.ts';
 import type { Part } from './work.ts';
 

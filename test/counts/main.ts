@@ -15,7 +15,7 @@ becomeVirtual();
 replaceNetwork();
 // Effectively disable the proposers' probes. They run at random times, and would distort whichever scene they fell
 // into.
-Object.assign((await import('../../shared/paxos/proposer/context.ts')).PROPOSER_DEFAULTS, { probeMs: 3_600_000 });
+Object.assign((await import('#shared/paxos/proposer/context.ts')).PROPOSER_DEFAULTS, { probeMs: 3_600_000 });
 const { countAll } = await import('./scenes.ts');
 const counted = await drive(countAll({ acceptors: Number(acceptors), learners: Number(learners) }, takeWork));
 process.stdout.write(`${JSON.stringify(counted)}\n`);

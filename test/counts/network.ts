@@ -6,7 +6,7 @@ import { AsyncLocalStorage } from 'node:async_hooks';
 import { syncBuiltinESMExports } from 'node:module';
 import net from 'node:net';
 import { Duplex } from 'node:stream';
-import { FRAME, HEAD_BYTES, PREFACE } from '../../shared/rpc/server/frames.ts';
+import { FRAME, HEAD_BYTES, PREFACE } from '#shared/rpc/server/frames.ts';
 import { schedule } from './time.ts';
 
 /** The network's one-way delay. It is a power of two, so that floating-point sums are exact. */

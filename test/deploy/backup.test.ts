@@ -8,7 +8,7 @@ import type { INetworkPolicy } from 'kubernetes-models/networking.k8s.io/v1';
 import type { IConfigMap } from 'kubernetes-models/v1';
 import { parse } from 'yaml';
 import { backupSettings } from '../../services/backup/config.ts';
-import { loadConfig } from '../../shared/process/config/load.ts';
+import { loadConfig } from '#shared/process/config/load.ts';
 import { ROOT, textOf } from '../support/source.ts';
 import { copyOfProduction, nameOf, rendering, statefulSet } from './kustomize.ts';
 import { allows } from './policy.ts';

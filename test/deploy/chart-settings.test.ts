@@ -9,7 +9,7 @@ import { expect, test } from '@jest/globals';
 import { CHART } from '../../deploy/helm/render.ts';
 import { RULES_FILE, rulesText, SETTINGS } from '../../deploy/helm/settings.ts';
 import type { Rule } from '../../deploy/helm/settings.ts';
-import { readDuration, readSize } from '../../shared/process/config/units.ts';
+import { readDuration, readSize } from '#shared/process/config/units.ts';
 import { ROOT, textOf } from '../support/source.ts';
 import { chart, rendering, settingsOf, statefulSet } from './kustomize.ts';
 

@@ -10,7 +10,7 @@ import { parse } from 'yaml';
 import { acceptorSettings } from '../../services/acceptor/config.ts';
 import { learnerSettings } from '../../services/learner/config.ts';
 import { proposerSettings } from '../../services/proposer/config.ts';
-import { envOf, loadConfig } from '../../shared/process/config/load.ts';
+import { envOf, loadConfig } from '#shared/process/config/load.ts';
 import { ROOT, textOf } from '../support/source.ts';
 import { APPLIED, nameOf, objectsOf, rendering, settingsOf, statefulSet } from './kustomize.ts';
 import type { Applied, KubeObject } from './kustomize.ts';

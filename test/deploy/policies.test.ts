@@ -4,7 +4,7 @@
  */
 import { expect, test } from '@jest/globals';
 import type { INetworkPolicy } from 'kubernetes-models/networking.k8s.io/v1';
-import { MEMBERS_PORT } from '../../shared/rpc/tls/membership.ts';
+import { MEMBERS_PORT } from '#shared/rpc/tls/membership.ts';
 import { ROLES, dialled } from './edges.ts';
 import { chart, objectsOf, rendering } from './kustomize.ts';
 import type { KubeObject } from './kustomize.ts';

@@ -11,7 +11,7 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { expect, test } from '@jest/globals';
 import { CHART } from '../../deploy/helm/render.ts';
-import { PROTOCOL } from '../../shared/wire/protocol.ts';
+import { PROTOCOL } from '#shared/wire/protocol.ts';
 import { scratch } from '../support/cluster.ts';
 import { ROOT } from '../support/source.ts';
 import { ROLES } from './edges.ts';

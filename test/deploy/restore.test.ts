@@ -6,7 +6,7 @@ import { spawnSync } from 'node:child_process';
 import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
-import { openTarget } from '../../shared/backup/target.ts';
+import { openTarget } from '#shared/backup/target.ts';
 import { built, ROOT, scratch } from '../support/cluster.ts';
 import { Followed } from '../support/followed.ts';
 

@@ -1,7 +1,7 @@
 /** Goal: the scaler removes the learners of a StatefulSet that was scaled down, and no others. */
 import { expect, test } from '@jest/globals';
 import { SurplusLearners } from '../../services/scaler/learners.ts';
-import { applyChange, NO_MEMBERS } from '../../shared/membership/member-list.ts';
+import { applyChange, NO_MEMBERS } from '#shared/membership/member-list.ts';
 import { silentLog } from '../support/silent-log.ts';
 
 const member = (role: 'proposer' | 'learner', id: number, isPinned = false) => ({

@@ -2,10 +2,10 @@
 import { expect, test } from '@jest/globals';
 import type { LearnerSet } from '../../services/scaler/kubernetes.ts';
 import { StoreServices } from '../../services/scaler/store-services.ts';
-import { storeLog } from '../../shared/kv/log.ts';
-import type { StoreEntry } from '../../shared/machine/stores.ts';
-import { applyChange, NO_MEMBERS } from '../../shared/membership/member-list.ts';
-import type { Api } from '../../shared/process/kubernetes.ts';
+import { storeLog } from '#shared/kv/log.ts';
+import type { StoreEntry } from '#shared/machine/stores.ts';
+import { applyChange, NO_MEMBERS } from '#shared/membership/member-list.ts';
+import type { Api } from '#shared/process/kubernetes.ts';
 import { silentLog } from '../support/silent-log.ts';
 
 const SET: LearnerSet = {

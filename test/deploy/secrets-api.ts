@@ -1,6 +1,6 @@
 /** The Secrets of an API server, for those that a Role names. test/kubernetes has the real one. */
 import type { IRole } from 'kubernetes-models/rbac.authorization.k8s.io/v1';
-import type { Answer } from '../../shared/process/kubernetes.ts';
+import type { Answer } from '#shared/process/kubernetes.ts';
 import type { KubeObject } from './kustomize.ts';
 
 export interface Secret {

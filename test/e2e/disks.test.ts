@@ -7,9 +7,9 @@
 import { cpSync, readFileSync, readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, jest, test } from '@jest/globals';
-import { connect } from '../../shared/client/index.ts';
-import type { SynodClient } from '../../shared/client/index.ts';
-import { EXIT } from '../../shared/process/lifecycle.ts';
+import { connect } from '#shared/client/index.ts';
+import type { SynodClient } from '#shared/client/index.ts';
+import { EXIT } from '#shared/process/lifecycle.ts';
 import { Harness, built, eventually, synodctl } from '../support/cluster.ts';
 import { readAll } from '../support/load.ts';
 

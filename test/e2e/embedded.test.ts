@@ -19,11 +19,11 @@ import { afterAll, afterEach, describe, expect, jest, test } from '@jest/globals
 import { startCluster } from '../../services/local/embedded/index.ts';
 import type { Cluster, ClusterOptions } from '../../services/local/embedded/index.ts';
 import { MemoryDisk } from '../../services/local/embedded/memory-disk.ts';
-import { connect } from '../../shared/client/index.ts';
-import { defaultAddresses } from '../../shared/client/addresses.ts';
+import { connect } from '#shared/client/index.ts';
+import { defaultAddresses } from '#shared/client/addresses.ts';
 import { MissingLogs } from '../../services/learner/copy/missing.ts';
-import { connect as connectTo } from '../../shared/rpc/connection.ts';
-import { AcceptorServiceService } from '../../shared/wire/gen/synod/v1/acceptor_service.ts';
+import { connect as connectTo } from '#shared/rpc/connection.ts';
+import { AcceptorServiceService } from '#shared/wire/gen/synod/v1/acceptor_service.ts';
 import { eventually } from '../support/cluster.ts';
 import { untilKnown } from '../support/refusal.ts';
 import { ROOT } from '../support/source.ts';

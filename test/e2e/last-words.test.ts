@@ -7,8 +7,8 @@ import { createHash } from 'node:crypto';
 import { cpSync, mkdirSync, readFileSync, readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, jest, test } from '@jest/globals';
-import { connect } from '../../shared/client/index.ts';
-import { EXIT } from '../../shared/process/lifecycle.ts';
+import { connect } from '#shared/client/index.ts';
+import { EXIT } from '#shared/process/lifecycle.ts';
 import type { Role } from '../../services/local/cluster.ts';
 import { Harness, built, main, runToEnd, scratch } from '../support/cluster.ts';
 

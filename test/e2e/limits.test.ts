@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import { afterAll, beforeAll, expect, jest, test } from '@jest/globals';
 import type { Io } from '../../services/cli/io.ts';
-import { listens } from '../../shared/rpc/listens.ts';
+import { listens } from '#shared/rpc/listens.ts';
 import { built, eventually, Harness, ROOT } from '../support/cluster.ts';
 import { synodctl } from '../support/synodctl.ts';
 import type { Result } from '../support/synodctl.ts';

@@ -10,13 +10,13 @@ import { cpSync, existsSync, mkdirSync, readdirSync, renameSync, rmSync } from '
 import { join } from 'node:path';
 import type { Metadata } from '@grpc/grpc-js';
 import { afterAll, beforeAll, describe, expect, jest, test } from '@jest/globals';
-import { clientHeader } from '../../shared/client/client.ts';
-import { connect } from '../../shared/client/index.ts';
-import type { Entry, SynodClient } from '../../shared/client/index.ts';
-import { EXIT } from '../../shared/process/lifecycle.ts';
-import { LearnerServiceService } from '../../shared/wire/gen/synod/v1/learner_service.ts';
-import { ProposerServiceService } from '../../shared/wire/gen/synod/v1/proposer_service.ts';
-import type { ProposeRequest } from '../../shared/wire/gen/synod/v1/proposer_service.ts';
+import { clientHeader } from '#shared/client/client.ts';
+import { connect } from '#shared/client/index.ts';
+import type { Entry, SynodClient } from '#shared/client/index.ts';
+import { EXIT } from '#shared/process/lifecycle.ts';
+import { LearnerServiceService } from '#shared/wire/gen/synod/v1/learner_service.ts';
+import { ProposerServiceService } from '#shared/wire/gen/synod/v1/proposer_service.ts';
+import type { ProposeRequest } from '#shared/wire/gen/synod/v1/proposer_service.ts';
 import { Harness, built, eventually, main, runToEnd, scratch } from '../support/cluster.ts';
 import { SECRET } from '../support/secret.ts';
 

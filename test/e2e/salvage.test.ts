@@ -13,12 +13,12 @@ import { open as openLmdb } from 'lmdb';
 import { run } from '../../services/cli/program.ts';
 import { appendCommands } from '../../services/cli/restore/revisions.ts';
 import { withSnapshot } from '../../services/cli/store/snapshot-file.ts';
-import { lockDirectory } from '../../shared/process/directory-lock.ts';
-import { keys, KINDS } from '../../shared/replica/keys.ts';
-import { openReplica } from '../../shared/replica/lmdb/open.ts';
-import { HEAD_KEY } from '../../shared/kv/head.ts';
-import { storeLog } from '../../shared/kv/log.ts';
-import { KIND, rowKey } from '../../shared/kv/rows.ts';
+import { lockDirectory } from '#shared/process/directory-lock.ts';
+import { keys, KINDS } from '#shared/replica/keys.ts';
+import { openReplica } from '#shared/replica/lmdb/open.ts';
+import { HEAD_KEY } from '#shared/kv/head.ts';
+import { storeLog } from '#shared/kv/log.ts';
+import { KIND, rowKey } from '#shared/kv/rows.ts';
 import { built, main, runToEnd } from '../support/cluster.ts';
 import { requestOf, TestStore, text, utf8 } from '../support/store.ts';
 

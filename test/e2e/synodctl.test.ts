@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { writeFileSync } from 'node:fs';
 import { afterAll, beforeAll, beforeEach, describe, expect, jest, test } from '@jest/globals';
-import { LIMITS } from '../../shared/base/limits.ts';
+import { LIMITS } from '#shared/base/limits.ts';
 import { Harness, built, runToEnd, main, synodctl } from '../support/cluster.ts';
 import type { Ended } from '../support/cluster.ts';
 

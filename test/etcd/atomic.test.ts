@@ -4,8 +4,8 @@
  */
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
 import type { Client } from '@grpc/grpc-js';
-import { isSwept } from '../../shared/kv/compaction.ts';
-import * as rpc from '../../shared/wire/gen-store/etcd/rpc.ts';
+import { isSwept } from '#shared/kv/compaction.ts';
+import * as rpc from '#shared/wire/gen-store/etcd/rpc.ts';
 import { grpcClient } from '../support/grpc-client.ts';
 import { text, utf8 } from '../support/store.ts';
 import { until } from '../support/until.ts';

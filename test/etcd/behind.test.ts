@@ -6,7 +6,7 @@ import { finished } from 'node:stream/promises';
 import { Metadata } from '@grpc/grpc-js';
 import type { ServiceError } from '@grpc/grpc-js';
 import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals';
-import { packIds } from '../../shared/kv/leases.ts';
+import { packIds } from '#shared/kv/leases.ts';
 import {
   AuthService,
   ClusterService,
@@ -17,14 +17,14 @@ import {
   RangeRequest,
   WatchCreateRequest,
   WatchService,
-} from '../../shared/wire/gen-store/etcd/rpc.ts';
-import type { WatchResponse } from '../../shared/wire/gen-store/etcd/rpc.ts';
+} from '#shared/wire/gen-store/etcd/rpc.ts';
+import type { WatchResponse } from '#shared/wire/gen-store/etcd/rpc.ts';
 import { grpcClient } from '../support/grpc-client.ts';
 import { utf8 } from '../support/store.ts';
 import { until } from '../support/until.ts';
 import { LocalStore } from '../support/local-store.ts';
 import { Peer } from '../support/etcd-peer.ts';
-import type { Call } from '../../shared/wire/calls.ts';
+import type { Call } from '#shared/wire/calls.ts';
 import { MemoryCall } from '../support/calls.ts';
 
 const INVALID = { code: 16, text: 'etcdserver: invalid auth token' };

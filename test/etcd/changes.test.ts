@@ -1,6 +1,6 @@
 /** `synodctl kv changes`, `kv top`, and the times and users of the history: command lines in this process, against a store in memory. */
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
-import type { Change } from '../../shared/kv/command.ts';
+import type { Change } from '#shared/kv/command.ts';
 import { LocalStore } from '../support/local-store.ts';
 import { requestOf, utf8 } from '../support/store.ts';
 import { synodctl } from '../support/synodctl.ts';

@@ -13,15 +13,15 @@ import { Server, ServerCredentials } from '@grpc/grpc-js';
 import type { ServerWritableStream } from '@grpc/grpc-js';
 import { afterEach, beforeEach, expect, jest, test } from '@jest/globals';
 import type { Io } from '../../services/cli/io.ts';
-import { SynodError } from '../../shared/base/errors.ts';
-import { StoreClient } from '../../shared/client/store/client.ts';
-import { ClientError } from '../../shared/client/index.ts';
-import { END_OF_ROWS, rowKey } from '../../shared/kv/rows.ts';
-import { ByteWriter } from '../../shared/machine/bytes.ts';
-import { paddingAfter, SNAPSHOT_START, writeRecord } from '../../shared/kv/snapshot.ts';
-import type { Recorded } from '../../shared/kv/snapshot.ts';
-import { Permission_Type as Type, User } from '../../shared/wire/gen-store/etcd/auth.ts';
-import { KeyValue } from '../../shared/wire/gen-store/etcd/kv.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import { StoreClient } from '#shared/client/store/client.ts';
+import { ClientError } from '#shared/client/index.ts';
+import { END_OF_ROWS, rowKey } from '#shared/kv/rows.ts';
+import { ByteWriter } from '#shared/machine/bytes.ts';
+import { paddingAfter, SNAPSHOT_START, writeRecord } from '#shared/kv/snapshot.ts';
+import type { Recorded } from '#shared/kv/snapshot.ts';
+import { Permission_Type as Type, User } from '#shared/wire/gen-store/etcd/auth.ts';
+import { KeyValue } from '#shared/wire/gen-store/etcd/kv.ts';
 import {
   AuthService,
   KVService,
@@ -29,7 +29,7 @@ import {
   RangeRequest,
   SnapshotResponse,
   WatchCreateRequest,
-} from '../../shared/wire/gen-store/etcd/rpc.ts';
+} from '#shared/wire/gen-store/etcd/rpc.ts';
 import { utf8 } from '../support/store.ts';
 import { until } from '../support/until.ts';
 import { SECRET } from '../support/secret.ts';

@@ -12,7 +12,7 @@ import { compare } from './differential.ts';
 import type { Side } from './differential.ts';
 import { buildEtcd, Etcd, etcdTools } from '../support/etcd.ts';
 import type { Programs } from '../support/etcd.ts';
-import { realClock } from '../../shared/process/clock.ts';
+import { realClock } from '#shared/process/clock.ts';
 import { StoreLog } from '../support/store-log.ts';
 import { LocalStore } from '../support/local-store.ts';
 import { Peer } from '../support/etcd-peer.ts';

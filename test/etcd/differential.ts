@@ -1,6 +1,6 @@
 /** Does the same to two stores, step by step, and finds the first answer in which they differ. */
 import { isDeepStrictEqual } from 'node:util';
-import type { RangeRequest, TxnRequest } from '../../shared/wire/gen-store/etcd/rpc.ts';
+import type { RangeRequest, TxnRequest } from '#shared/wire/gen-store/etcd/rpc.ts';
 import { Workload } from '../support/etcd-workload.ts';
 import type { Step } from '../support/etcd-workload.ts';
 import type { Peer } from '../support/etcd-peer.ts';

@@ -11,9 +11,9 @@ import { describeWith } from '../support/examples.ts';
 import { freePorts } from '../support/ports.ts';
 import { buildEtcd, Etcd, etcdTools } from '../support/etcd.ts';
 import type { Programs } from '../support/etcd.ts';
-import { connect } from '../../shared/rpc/connection.ts';
-import { LockService } from '../../shared/wire/gen-store/etcd/lock.ts';
-import { errorOf } from '../../shared/wire/status.ts';
+import { connect } from '#shared/rpc/connection.ts';
+import { LockService } from '#shared/wire/gen-store/etcd/lock.ts';
+import { errorOf } from '#shared/wire/status.ts';
 import { LocalStore } from '../support/local-store.ts';
 
 // Go fetches and builds etcd first.

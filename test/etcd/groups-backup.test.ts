@@ -8,9 +8,9 @@ import { cpSync, existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, jest, test } from '@jest/globals';
 import { filesFor } from '../../services/local/certificates.ts';
-import { readCatalog } from '../../shared/backup/catalog.ts';
-import { withStoreAt } from '../../shared/backup/store-at.ts';
-import { openTarget } from '../../shared/backup/target.ts';
+import { readCatalog } from '#shared/backup/catalog.ts';
+import { withStoreAt } from '#shared/backup/store-at.ts';
+import { openTarget } from '#shared/backup/target.ts';
 import { built, eventually, Harness, ROOT, runToEnd, scratch, synodctl } from '../support/cluster.ts';
 
 jest.setTimeout(300_000);

@@ -1,10 +1,10 @@
 /** Goal: a store lives in one group of learners, and moves to another while it serves (R19). Method: real processes, and synodctl. */
 import { afterAll, beforeAll, expect, jest, test } from '@jest/globals';
-import { ClusterService, KVService, PutRequest, RangeRequest } from '../../shared/wire/gen-store/etcd/rpc.ts';
-import { connect } from '../../shared/client/index.ts';
-import { isStoreLog } from '../../shared/machine/stores.ts';
-import { LearnerServiceService } from '../../shared/wire/gen/synod/v1/learner_service.ts';
-import { listens } from '../../shared/rpc/listens.ts';
+import { ClusterService, KVService, PutRequest, RangeRequest } from '#shared/wire/gen-store/etcd/rpc.ts';
+import { connect } from '#shared/client/index.ts';
+import { isStoreLog } from '#shared/machine/stores.ts';
+import { LearnerServiceService } from '#shared/wire/gen/synod/v1/learner_service.ts';
+import { listens } from '#shared/rpc/listens.ts';
 import { built, eventually, Harness, synodctl } from '../support/cluster.ts';
 import { Peer } from '../support/etcd-peer.ts';
 import { connectToStore, StoreClients } from '../support/store-clients.ts';

@@ -8,7 +8,7 @@ import { connect } from 'node:net';
 import type { Readable, Writable } from 'node:stream';
 import { text } from 'node:stream/consumers';
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
-import { SynodError } from '../../shared/base/errors.ts';
+import { SynodError } from '#shared/base/errors.ts';
 import { until } from '../support/until.ts';
 import { LocalStore } from '../support/local-store.ts';
 

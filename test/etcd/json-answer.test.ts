@@ -4,10 +4,10 @@ import type { DescField, DescMessage, JsonObject, JsonValue } from '@bufbuild/pr
 import { FileDescriptorSetSchema } from '@bufbuild/protobuf/wkt';
 import { expect, test } from '@jest/globals';
 import { METHODS } from '../../services/learner/etcd/grpc/json-methods.ts';
-import { DESCRIPTORS } from '../../shared/wire/gen-store/etcd/descriptors.ts';
-import * as election from '../../shared/wire/gen-store/etcd/election.ts';
-import * as lock from '../../shared/wire/gen-store/etcd/lock.ts';
-import * as rpc from '../../shared/wire/gen-store/etcd/rpc.ts';
+import { DESCRIPTORS } from '#shared/wire/gen-store/etcd/descriptors.ts';
+import * as election from '#shared/wire/gen-store/etcd/election.ts';
+import * as lock from '#shared/wire/gen-store/etcd/lock.ts';
+import * as rpc from '#shared/wire/gen-store/etcd/rpc.ts';
 import { built, runToEnd } from '../support/cluster.ts';
 
 interface Generated {

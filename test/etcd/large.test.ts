@@ -12,8 +12,8 @@ import {
   WatchRequest,
   WatchResponse,
   WatchService,
-} from '../../shared/wire/gen-store/etcd/rpc.ts';
-import type { RangeResponse } from '../../shared/wire/gen-store/etcd/rpc.ts';
+} from '#shared/wire/gen-store/etcd/rpc.ts';
+import type { RangeResponse } from '#shared/wire/gen-store/etcd/rpc.ts';
 import { MemoryStream } from '../support/calls.ts';
 import { grpcClient } from '../support/grpc-client.ts';
 import { utf8 } from '../support/store.ts';

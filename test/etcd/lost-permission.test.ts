@@ -2,9 +2,9 @@
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
 import { Metadata } from '@grpc/grpc-js';
 import type { Client, ClientReadableStream, ServiceError } from '@grpc/grpc-js';
-import type { Change } from '../../shared/kv/command.ts';
-import { ElectionService } from '../../shared/wire/gen-store/etcd/election.ts';
-import * as rpc from '../../shared/wire/gen-store/etcd/rpc.ts';
+import type { Change } from '#shared/kv/command.ts';
+import { ElectionService } from '#shared/wire/gen-store/etcd/election.ts';
+import * as rpc from '#shared/wire/gen-store/etcd/rpc.ts';
 import { grpcClient } from '../support/grpc-client.ts';
 import { requestOf, utf8 } from '../support/store.ts';
 import { until } from '../support/until.ts';

@@ -1,11 +1,11 @@
 /** Goal: members are added, taken over, promoted, updated and removed as in etcd. Method: a store on a log in memory, called by JSON. */
 import { afterEach, beforeEach, expect, jest, test } from '@jest/globals';
-import { atOnce } from '../../shared/kv/steps.ts';
-import { oldStoreMachine } from '../../shared/kv/upgrade/machine.ts';
-import { membersOf } from '../../shared/kv/upgrade/members.ts';
+import { atOnce } from '#shared/kv/steps.ts';
+import { oldStoreMachine } from '#shared/kv/upgrade/machine.ts';
+import { membersOf } from '#shared/kv/upgrade/members.ts';
 import { OwnMember } from '../../services/learner/etcd/own-member.ts';
-import { Member } from '../../shared/wire/gen-store/etcd/rpc.ts';
-import { Command as OldCommand } from '../../shared/wire/gen-store/synod/store/upgrade/v1/command.ts';
+import { Member } from '#shared/wire/gen-store/etcd/rpc.ts';
+import { Command as OldCommand } from '#shared/wire/gen-store/synod/store/upgrade/v1/command.ts';
 import { silentLog } from '../support/silent-log.ts';
 import { MemoryRows, TestStore } from '../support/store.ts';
 import { LocalStore } from '../support/local-store.ts';

@@ -5,27 +5,21 @@
 import { EventEmitter } from 'node:events';
 import { Metadata } from '@grpc/grpc-js';
 import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals';
-import { SynodError } from '../../shared/base/errors.ts';
-import { CALL, checkOptions } from '../../shared/client/arguments.ts';
-import type { CallOptions } from '../../shared/client/types.ts';
-import { ClientError } from '../../shared/client/errors.ts';
-import { CompactedError, connect } from '../../shared/client/index.ts';
-import type { ClientOptions, Consumer, Entry, Stream, SynodClient } from '../../shared/client/index.ts';
-import { StoreClient } from '../../shared/client/store/client.ts';
-import { StoredConsumer } from '../../shared/client/store/consumer.ts';
-import { logSource } from '../../shared/client/store/sources.ts';
-import type { Learners } from '../../shared/client/store/sources.ts';
-import { WATCHES_MAX } from '../../shared/client/store/watching.ts';
-import { createStream } from '../../shared/client/streams.ts';
-import { ElectionService } from '../../shared/wire/gen-store/etcd/election.ts';
-import { LockService } from '../../shared/wire/gen-store/etcd/lock.ts';
-import {
-  AuthService,
-  ClusterService,
-  KVService,
-  LeaseService,
-  PutRequest,
-} from '../../shared/wire/gen-store/etcd/rpc.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import { CALL, checkOptions } from '#shared/client/arguments.ts';
+import type { CallOptions } from '#shared/client/types.ts';
+import { ClientError } from '#shared/client/errors.ts';
+import { CompactedError, connect } from '#shared/client/index.ts';
+import type { ClientOptions, Consumer, Entry, Stream, SynodClient } from '#shared/client/index.ts';
+import { StoreClient } from '#shared/client/store/client.ts';
+import { StoredConsumer } from '#shared/client/store/consumer.ts';
+import { logSource } from '#shared/client/store/sources.ts';
+import type { Learners } from '#shared/client/store/sources.ts';
+import { WATCHES_MAX } from '#shared/client/store/watching.ts';
+import { createStream } from '#shared/client/streams.ts';
+import { ElectionService } from '#shared/wire/gen-store/etcd/election.ts';
+import { LockService } from '#shared/wire/gen-store/etcd/lock.ts';
+import { AuthService, ClusterService, KVService, LeaseService, PutRequest } from '#shared/wire/gen-store/etcd/rpc.ts';
 import { utf8 } from '../support/store.ts';
 import { until } from '../support/until.ts';
 import { LocalStore } from '../support/local-store.ts';

@@ -1,7 +1,7 @@
 /** Passwords are kept and checked as in etcd, so that users can move between the two. */
 import { scryptSync } from 'node:crypto';
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
-import { AuthService as Auth } from '../../shared/wire/gen-store/etcd/rpc.ts';
+import { AuthService as Auth } from '#shared/wire/gen-store/etcd/rpc.ts';
 import { MemoryCall } from '../support/calls.ts';
 import { Peer } from '../support/etcd-peer.ts';
 import { LocalStore } from '../support/local-store.ts';

@@ -1,12 +1,12 @@
 /** Goal: password hashes and installs are for root and operators, also while login is off. Method: each kind of caller, at a served store. */
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
 import { isPrivileged, requireInstaller } from '../../services/learner/etcd/privilege.ts';
-import { ANONYMOUS, SECRET_HOLDER } from '../../shared/wire/codec/header.ts';
-import type { Caller } from '../../shared/wire/codec/header.ts';
-import { AuthService } from '../../shared/wire/gen-store/etcd/rpc.ts';
+import { ANONYMOUS, SECRET_HOLDER } from '#shared/wire/codec/header.ts';
+import type { Caller } from '#shared/wire/codec/header.ts';
+import { AuthService } from '#shared/wire/gen-store/etcd/rpc.ts';
 import { LocalStore } from '../support/local-store.ts';
 import { Peer } from '../support/etcd-peer.ts';
-import type { Call } from '../../shared/wire/calls.ts';
+import type { Call } from '#shared/wire/calls.ts';
 import { MemoryCall } from '../support/calls.ts';
 
 function callOf(caller: Caller, hasTls = true): Call {

@@ -7,12 +7,12 @@ import { connect } from 'node:net';
 import { Metadata } from '@grpc/grpc-js';
 import type { ServiceError } from '@grpc/grpc-js';
 import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals';
-import { Refusal } from '../../shared/kv/errors.ts';
-import { Reader } from '../../shared/kv/reader.ts';
-import type { Permission_Type } from '../../shared/wire/gen-store/etcd/auth.ts';
-import { ElectionService } from '../../shared/wire/gen-store/etcd/election.ts';
-import type { LeaderResponse } from '../../shared/wire/gen-store/etcd/election.ts';
-import { LockService } from '../../shared/wire/gen-store/etcd/lock.ts';
+import { Refusal } from '#shared/kv/errors.ts';
+import { Reader } from '#shared/kv/reader.ts';
+import type { Permission_Type } from '#shared/wire/gen-store/etcd/auth.ts';
+import { ElectionService } from '#shared/wire/gen-store/etcd/election.ts';
+import type { LeaderResponse } from '#shared/wire/gen-store/etcd/election.ts';
+import { LockService } from '#shared/wire/gen-store/etcd/lock.ts';
 import {
   AuthRoleGetResponse,
   AuthService,
@@ -28,19 +28,19 @@ import {
   TxnRequest,
   WatchCreateRequest,
   WatchService,
-} from '../../shared/wire/gen-store/etcd/rpc.ts';
-import type { LeaseKeepAliveResponse, RangeStreamResponse } from '../../shared/wire/gen-store/etcd/rpc.ts';
+} from '#shared/wire/gen-store/etcd/rpc.ts';
+import type { LeaseKeepAliveResponse, RangeStreamResponse } from '#shared/wire/gen-store/etcd/rpc.ts';
 import { METHODS } from '../../services/learner/etcd/grpc/json-methods.ts';
 import { enqueue, waitUntilFirst } from '../../services/learner/etcd/lock.ts';
-import { SynodError } from '../../shared/base/errors.ts';
-import type { Caller } from '../../shared/wire/codec/header.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import type { Caller } from '#shared/wire/codec/header.ts';
 import { grpcClient } from '../support/grpc-client.ts';
 import { utf8 } from '../support/store.ts';
 import { until } from '../support/until.ts';
 import { LocalStore } from '../support/local-store.ts';
 import { Peer } from '../support/etcd-peer.ts';
 import { getPage } from '../support/page.ts';
-import type { Call } from '../../shared/wire/calls.ts';
+import type { Call } from '#shared/wire/calls.ts';
 import { MemoryCall } from '../support/calls.ts';
 
 let store: LocalStore;

@@ -21,13 +21,13 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals';
-import type { StoreClient } from '../../shared/client/store/client.ts';
+import type { StoreClient } from '#shared/client/store/client.ts';
 import { errorLine, exitCodeOf } from '../../services/cli/exit.ts';
 import { saveSnapshot, withSnapshot } from '../../services/cli/store/snapshot-file.ts';
-import { ByteWriter } from '../../shared/machine/bytes.ts';
-import { isWhole, paddingAfter, SNAPSHOT_START, SnapshotReader, writeRecord } from '../../shared/kv/snapshot.ts';
-import type { Recorded } from '../../shared/kv/snapshot.ts';
-import { KeyValue } from '../../shared/wire/gen-store/etcd/kv.ts';
+import { ByteWriter } from '#shared/machine/bytes.ts';
+import { isWhole, paddingAfter, SNAPSHOT_START, SnapshotReader, writeRecord } from '#shared/kv/snapshot.ts';
+import type { Recorded } from '#shared/kv/snapshot.ts';
+import { KeyValue } from '#shared/wire/gen-store/etcd/kv.ts';
 import { utf8 } from '../support/store.ts';
 
 function recordsIn(path: string, afterCheck = (): unknown => undefined): Promise<unknown[]> {

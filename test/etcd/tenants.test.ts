@@ -6,9 +6,9 @@ import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { afterAll, beforeAll, expect, jest, test } from '@jest/globals';
 import { filesFor } from '../../services/local/certificates.ts';
-import type { TlsFiles } from '../../shared/client/index.ts';
-import type { Pair } from '../../shared/ops/cert/authority.ts';
-import { makePair } from '../../shared/ops/cert/x509.ts';
+import type { TlsFiles } from '#shared/client/index.ts';
+import type { Pair } from '#shared/ops/cert/authority.ts';
+import { makePair } from '#shared/ops/cert/x509.ts';
 import { authorityOf, rightPair } from '../support/certificates.ts';
 import { built, eventually, Harness, synodctl } from '../support/cluster.ts';
 

@@ -2,11 +2,11 @@
 import { describe, expect, test } from '@jest/globals';
 import { changedLines } from '../../services/cli/commands/kv-history.ts';
 import type { Io } from '../../services/cli/io.ts';
-import { spanOf } from '../../shared/client/store/keys.ts';
-import { parseStore } from '../../shared/client/locate.ts';
-import { parseUser } from '../../shared/ops/store/place.ts';
+import { spanOf } from '#shared/client/store/keys.ts';
+import { parseStore } from '#shared/client/locate.ts';
+import { parseUser } from '#shared/ops/store/place.ts';
 import { storeContextOf } from '../../services/cli/store/place.ts';
-import { leaseText, readLease } from '../../shared/ops/values.ts';
+import { leaseText, readLease } from '#shared/ops/values.ts';
 import { readBytes, readKey } from '../../services/cli/store/shown.ts';
 import { readCondition, readOperation } from '../../services/cli/store/transaction.ts';
 import { text, utf8 } from '../support/store.ts';

@@ -1,7 +1,7 @@
 /** `synodctl kv undo` from a store's history: command lines in this process, against a store on a log in memory. */
 import { afterEach, beforeEach, expect, jest, test } from '@jest/globals';
 import type { Io } from '../../services/cli/io.ts';
-import { KVService, PutRequest, TxnRequest } from '../../shared/wire/gen-store/etcd/rpc.ts';
+import { KVService, PutRequest, TxnRequest } from '#shared/wire/gen-store/etcd/rpc.ts';
 import { Peer } from '../support/etcd-peer.ts';
 import { LocalStore } from '../support/local-store.ts';
 import { utf8 } from '../support/store.ts';

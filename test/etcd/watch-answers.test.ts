@@ -4,8 +4,8 @@
  */
 import type { Client } from '@grpc/grpc-js';
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
-import { PutRequest, TxnRequest, WatchCreateRequest, WatchService } from '../../shared/wire/gen-store/etcd/rpc.ts';
-import type { WatchResponse } from '../../shared/wire/gen-store/etcd/rpc.ts';
+import { PutRequest, TxnRequest, WatchCreateRequest, WatchService } from '#shared/wire/gen-store/etcd/rpc.ts';
+import type { WatchResponse } from '#shared/wire/gen-store/etcd/rpc.ts';
 import { grpcClient } from '../support/grpc-client.ts';
 import { utf8 } from '../support/store.ts';
 import { until } from '../support/until.ts';

@@ -1,12 +1,12 @@
 /** A script of messages to an acceptor, drawn from a seed, and its answers in a form that can be compared. */
-import { Batch } from '../../shared/base/batch.ts';
+import { Batch } from '#shared/base/batch.ts';
 import type { Prng } from '../support/prng.ts';
-import { CLASSIC, formatBallot } from '../../shared/paxos/ballot.ts';
-import type { Ballot } from '../../shared/paxos/ballot.ts';
-import type { Accept, Prepare } from '../../shared/paxos/messages.ts';
-import type { Connection } from '../../shared/rpc/connection.ts';
-import { readBallot } from '../../shared/wire/codec/fields.ts';
-import type { VoteRange } from '../../shared/wire/gen/synod/v1/acceptor.ts';
+import { CLASSIC, formatBallot } from '#shared/paxos/ballot.ts';
+import type { Ballot } from '#shared/paxos/ballot.ts';
+import type { Accept, Prepare } from '#shared/paxos/messages.ts';
+import type { Connection } from '#shared/rpc/connection.ts';
+import { readBallot } from '#shared/wire/codec/fields.ts';
+import type { VoteRange } from '#shared/wire/gen/synod/v1/acceptor.ts';
 import { callAccept, callPrepare, follow, proposer } from '../support/grpc-acceptors.ts';
 import { until } from '../support/until.ts';
 

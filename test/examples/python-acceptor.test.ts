@@ -20,8 +20,8 @@ import {
   start,
   to,
 } from '../support/grpc-acceptors.ts';
-import { configurationId } from '../../shared/host/configuration.ts';
-import type { Connection } from '../../shared/rpc/connection.ts';
+import { configurationId } from '#shared/host/configuration.ts';
+import type { Connection } from '#shared/rpc/connection.ts';
 import { createCluster } from '../support/init.ts';
 import { freePorts } from '../support/ports.ts';
 import { SECRET } from '../support/secret.ts';

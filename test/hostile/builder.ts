@@ -2,13 +2,13 @@
  * Builds valid requests of any type, as a member or client would send them. Fields are found by reflection and filled
  * according to their names. An unfamiliar field gets an arbitrary value of its type.
  */
-import { idOf, successorOf } from '../../shared/membership/configuration.ts';
-import type { Configuration } from '../../shared/membership/configuration.ts';
-import { encodeConfiguration } from '../../shared/wire/codec/configuration.ts';
-import { ANY_ROLE, writeRole } from '../../shared/wire/codec/header.ts';
-import type { Role } from '../../shared/wire/codec/header.ts';
-import { PROTOCOL } from '../../shared/wire/protocol.ts';
-import { RIGHTS } from '../../shared/wire/rights.ts';
+import { idOf, successorOf } from '#shared/membership/configuration.ts';
+import type { Configuration } from '#shared/membership/configuration.ts';
+import { encodeConfiguration } from '#shared/wire/codec/configuration.ts';
+import { ANY_ROLE, writeRole } from '#shared/wire/codec/header.ts';
+import type { Role } from '#shared/wire/codec/header.ts';
+import { PROTOCOL } from '#shared/wire/protocol.ts';
+import { RIGHTS } from '#shared/wire/rights.ts';
 import type { Field } from '../support/reflect.ts';
 import type { Prng } from '../support/prng.ts';
 import type { Known, KnownMember } from './known.ts';

@@ -1,7 +1,7 @@
 /** A client that sends arbitrary bytes to a method, over gRPC or the JSON gateway, and reports how the call ended. */
 import { Agent, request } from 'node:http';
 import { Metadata, status as STATUS, type Client } from '@grpc/grpc-js';
-import { SECRET_HEADER } from '../../shared/rpc/keyring.ts';
+import { SECRET_HEADER } from '#shared/rpc/keyring.ts';
 import { grpcClient } from '../support/grpc-client.ts';
 import type { Method } from './message.ts';
 

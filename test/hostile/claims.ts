@@ -2,10 +2,10 @@
  * Builds, for any method, a request whose header claims a given sender. It uses reflection, so new methods are covered
  * automatically.
  */
-import { machineLog } from '../../shared/machine/machines.ts';
-import { writeAccept, writePrepare } from '../../shared/wire/codec/acceptor.ts';
-import { writeHeader } from '../../shared/wire/codec/header.ts';
-import type { Header } from '../../shared/wire/codec/header.ts';
+import { machineLog } from '#shared/machine/machines.ts';
+import { writeAccept, writePrepare } from '#shared/wire/codec/acceptor.ts';
+import { writeHeader } from '#shared/wire/codec/header.ts';
+import type { Header } from '#shared/wire/codec/header.ts';
 import { accept, prepare } from '../support/grpc-acceptors.ts';
 import { loadMessages } from '../support/reflect.ts';
 import { METHODS } from './message.ts';

@@ -4,9 +4,9 @@
  * harm.ts says how to make other calls, or more.
  */
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
-import { clientHeader } from '../../shared/client/client.ts';
-import { connect } from '../../shared/client/index.ts';
-import { ConfigurationServiceService } from '../../shared/wire/gen/synod/v1/configuration_service.ts';
+import { clientHeader } from '#shared/client/client.ts';
+import { connect } from '#shared/client/index.ts';
+import { ConfigurationServiceService } from '#shared/wire/gen/synod/v1/configuration_service.ts';
 import { built, eventually, Harness } from '../support/cluster.ts';
 import { attackAll, deafMethods } from './campaign.ts';
 import { budget, FROM, harmed, isWhole, startBystander, TEST_MS } from './harm.ts';

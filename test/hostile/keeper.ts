@@ -3,7 +3,7 @@
  * all later calls would be refused before they reached any interesting code. So the keeper clears alarms, logs in
  * again, and gives the fuzzer the current tokens and revision.
  */
-import * as rpc from '../../shared/wire/gen-store/etcd/rpc.ts';
+import * as rpc from '#shared/wire/gen-store/etcd/rpc.ts';
 import { eventually } from '../support/cluster.ts';
 import { Peer } from '../support/etcd-peer.ts';
 import type { AnyMethod } from '../support/etcd-workload.ts';

@@ -3,14 +3,14 @@
  * rest from the members' status.
  */
 import type { Role } from '../../services/local/cluster.ts';
-import { clientHeader } from '../../shared/client/client.ts';
-import type { Configuration } from '../../shared/membership/configuration.ts';
-import { readHistory } from '../../shared/wire/codec/configuration.ts';
-import { Introduction } from '../../shared/wire/gen/synod/v1/acceptor.ts';
-import { AcceptorServiceService } from '../../shared/wire/gen/synod/v1/acceptor_service.ts';
-import { ConfigurationServiceService } from '../../shared/wire/gen/synod/v1/configuration_service.ts';
-import { LearnerServiceService } from '../../shared/wire/gen/synod/v1/learner_service.ts';
-import { ProposerServiceService } from '../../shared/wire/gen/synod/v1/proposer_service.ts';
+import { clientHeader } from '#shared/client/client.ts';
+import type { Configuration } from '#shared/membership/configuration.ts';
+import { readHistory } from '#shared/wire/codec/configuration.ts';
+import { Introduction } from '#shared/wire/gen/synod/v1/acceptor.ts';
+import { AcceptorServiceService } from '#shared/wire/gen/synod/v1/acceptor_service.ts';
+import { ConfigurationServiceService } from '#shared/wire/gen/synod/v1/configuration_service.ts';
+import { LearnerServiceService } from '#shared/wire/gen/synod/v1/learner_service.ts';
+import { ProposerServiceService } from '#shared/wire/gen/synod/v1/proposer_service.ts';
 import type { Harness } from '../support/cluster.ts';
 
 export interface KnownMember {

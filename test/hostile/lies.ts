@@ -3,14 +3,14 @@
  * (docs/run/security.md). The fuzzer does not send these, since their effects would hide real bugs. Every other message
  * must be harmless.
  */
-import { isConfiguration } from '../../shared/membership/successor.ts';
-import { readConfiguration, readHistory, readMember } from '../../shared/wire/codec/configuration.ts';
-import { readAddress } from '../../shared/wire/codec/fields.ts';
-import { readRemembered } from '../../shared/wire/codec/introduction.ts';
-import { readListedMembers, readMemberNames, readMembers } from '../../shared/wire/codec/members.ts';
-import { readSuccessor } from '../../shared/wire/codec/succession.ts';
-import { FollowRequest, Introduction } from '../../shared/wire/gen/synod/v1/acceptor.ts';
-import { AcceptorServiceService, IntroduceRequest } from '../../shared/wire/gen/synod/v1/acceptor_service.ts';
+import { isConfiguration } from '#shared/membership/successor.ts';
+import { readConfiguration, readHistory, readMember } from '#shared/wire/codec/configuration.ts';
+import { readAddress } from '#shared/wire/codec/fields.ts';
+import { readRemembered } from '#shared/wire/codec/introduction.ts';
+import { readListedMembers, readMemberNames, readMembers } from '#shared/wire/codec/members.ts';
+import { readSuccessor } from '#shared/wire/codec/succession.ts';
+import { FollowRequest, Introduction } from '#shared/wire/gen/synod/v1/acceptor.ts';
+import { AcceptorServiceService, IntroduceRequest } from '#shared/wire/gen/synod/v1/acceptor_service.ts';
 import {
   BallotRequest,
   ChangeMembersRequest,
@@ -18,13 +18,10 @@ import {
   ConfigurationServiceService,
   ExchangeRequest,
   PlanRequest,
-} from '../../shared/wire/gen/synod/v1/configuration_service.ts';
-import { FaultServiceAddRequest, FaultServiceService } from '../../shared/wire/gen/synod/v1/fault_service.ts';
-import { LearnerServiceService } from '../../shared/wire/gen/synod/v1/learner_service.ts';
-import {
-  ProposerServiceReachRequest,
-  ProposerServiceService,
-} from '../../shared/wire/gen/synod/v1/proposer_service.ts';
+} from '#shared/wire/gen/synod/v1/configuration_service.ts';
+import { FaultServiceAddRequest, FaultServiceService } from '#shared/wire/gen/synod/v1/fault_service.ts';
+import { LearnerServiceService } from '#shared/wire/gen/synod/v1/learner_service.ts';
+import { ProposerServiceReachRequest, ProposerServiceService } from '#shared/wire/gen/synod/v1/proposer_service.ts';
 import type { Known } from './known.ts';
 
 /**

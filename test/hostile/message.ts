@@ -7,7 +7,7 @@ import type { DescField } from '@bufbuild/protobuf';
 import { FieldDescriptorProto_Type, FileDescriptorSetSchema } from '@bufbuild/protobuf/wkt';
 import { loadSync } from '@grpc/proto-loader';
 import { METHODS as GATEWAY } from '../../services/learner/etcd/grpc/json-methods.ts';
-import { DESCRIPTORS } from '../../shared/wire/gen-store/etcd/descriptors.ts';
+import { DESCRIPTORS } from '#shared/wire/gen-store/etcd/descriptors.ts';
 import { camel, FILES, loadMessages, PROTO } from '../support/reflect.ts';
 import type { Field } from '../support/reflect.ts';
 

@@ -3,11 +3,11 @@
  * those that servers have; and a server with a planted fault.
  */
 import { afterEach, expect, test } from '@jest/globals';
-import { firstConfiguration } from '../../shared/membership/configuration.ts';
-import { service } from '../../shared/rpc/methods.ts';
-import { serve } from '../../shared/rpc/serve.ts';
-import { TipRequest } from '../../shared/wire/gen/synod/v1/acceptor_service.ts';
-import { RIGHTS } from '../../shared/wire/rights.ts';
+import { firstConfiguration } from '#shared/membership/configuration.ts';
+import { service } from '#shared/rpc/methods.ts';
+import { serve } from '#shared/rpc/serve.ts';
+import { TipRequest } from '#shared/wire/gen/synod/v1/acceptor_service.ts';
+import { RIGHTS } from '#shared/wire/rights.ts';
 import { Prng } from '../support/prng.ts';
 import { silentLog } from '../support/silent-log.ts';
 import { loadGenerated } from '../support/reflect.ts';

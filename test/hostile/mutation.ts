@@ -1,5 +1,5 @@
 /** Random mutations of messages. Each changes one field at any depth, or corrupts its bytes. */
-import { LIMITS } from '../../shared/base/limits.ts';
+import { LIMITS } from '#shared/base/limits.ts';
 import type { Prng } from '../support/prng.ts';
 import { damaged, randomBytes } from '../support/http2-traffic.ts';
 import { encode } from './message.ts';

@@ -4,12 +4,12 @@
  */
 import { status as STATUS } from '@grpc/grpc-js';
 import { afterAll, beforeAll, describe, expect, jest, test } from '@jest/globals';
-import { Guard } from '../../shared/rpc/guard.ts';
-import { listens } from '../../shared/rpc/listens.ts';
-import type { Caller } from '../../shared/wire/codec/header.ts';
-import { LearnerServiceService } from '../../shared/wire/gen/synod/v1/learner_service.ts';
-import { RIGHTS } from '../../shared/wire/rights.ts';
-import { STORE_RIGHTS } from '../../shared/wire/store-rights.ts';
+import { Guard } from '#shared/rpc/guard.ts';
+import { listens } from '#shared/rpc/listens.ts';
+import type { Caller } from '#shared/wire/codec/header.ts';
+import { LearnerServiceService } from '#shared/wire/gen/synod/v1/learner_service.ts';
+import { RIGHTS } from '#shared/wire/rights.ts';
+import { STORE_RIGHTS } from '#shared/wire/store-rights.ts';
 import { eventually } from '../support/cluster.ts';
 import { WRONG } from '../support/certificates.ts';
 import { requestOf, servedBy } from './claims.ts';

@@ -4,7 +4,7 @@
  * store and a log. harm.ts says how to make other calls, or more.
  */
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
-import * as rpc from '../../shared/wire/gen-store/etcd/rpc.ts';
+import * as rpc from '#shared/wire/gen-store/etcd/rpc.ts';
 import { built, eventually, Harness, synodctl } from '../support/cluster.ts';
 import { Peer } from '../support/etcd-peer.ts';
 import { utf8 } from '../support/store.ts';

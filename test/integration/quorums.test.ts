@@ -4,14 +4,14 @@
  */
 import { afterEach, describe, expect, test } from '@jest/globals';
 import { acceptorSettings } from '../../services/acceptor/config.ts';
-import { Acceptors } from '../../shared/ops/configuration/acceptors.ts';
-import type { Plan } from '../../shared/ops/configuration/acceptors.ts';
-import { warningsOf } from '../../shared/ops/configuration/words.ts';
+import { Acceptors } from '#shared/ops/configuration/acceptors.ts';
+import type { Plan } from '#shared/ops/configuration/acceptors.ts';
+import { warningsOf } from '#shared/ops/configuration/words.ts';
 import { learnerSettings } from '../../services/learner/config.ts';
 import { proposerSettings } from '../../services/proposer/config.ts';
-import type { SynodError } from '../../shared/base/errors.ts';
-import { FAILED_PROBES_MAX } from '../../shared/paxos/proposer/probe.ts';
-import { configurationId } from '../../shared/host/configuration.ts';
+import type { SynodError } from '#shared/base/errors.ts';
+import { FAILED_PROBES_MAX } from '#shared/paxos/proposer/probe.ts';
+import { configurationId } from '#shared/host/configuration.ts';
 import { MemoryDisk } from '../../services/local/embedded/memory-disk.ts';
 import { InProcessCluster } from '../support/proposer.ts';
 import { until } from '../support/until.ts';

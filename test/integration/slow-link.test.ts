@@ -5,11 +5,11 @@
 import { connect as connectTo, createServer } from 'node:net';
 import type { AddressInfo, Server, Socket } from 'node:net';
 import { afterEach, expect, test } from '@jest/globals';
-import { connect } from '../../shared/rpc/connection.ts';
-import type { ChannelTuning } from '../../shared/rpc/tuning.ts';
-import { FOR_VALUES } from '../../shared/rpc/tuning.ts';
-import { serve } from '../../shared/rpc/serve.ts';
-import { errorOf } from '../../shared/wire/status.ts';
+import { connect } from '#shared/rpc/connection.ts';
+import type { ChannelTuning } from '#shared/rpc/tuning.ts';
+import { FOR_VALUES } from '#shared/rpc/tuning.ts';
+import { serve } from '#shared/rpc/serve.ts';
+import { errorOf } from '#shared/wire/status.ts';
 import { silentLog } from '../support/silent-log.ts';
 
 const same = (bytes: Buffer): Buffer => bytes;

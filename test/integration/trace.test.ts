@@ -4,12 +4,12 @@
  */
 import { setMaxListeners } from 'node:events';
 import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals';
-import { followTrace, mergeTraces } from '../../shared/client/trace.ts';
-import { Connection } from '../../shared/rpc/connection.ts';
-import { serve } from '../../shared/rpc/serve.ts';
-import type { RunningServer } from '../../shared/rpc/serve.ts';
-import { Tracing } from '../../shared/host/tracing.ts';
-import { TRACE_LIMITS } from '../../shared/wire/codec/trace.ts';
+import { followTrace, mergeTraces } from '#shared/client/trace.ts';
+import { Connection } from '#shared/rpc/connection.ts';
+import { serve } from '#shared/rpc/serve.ts';
+import type { RunningServer } from '#shared/rpc/serve.ts';
+import { Tracing } from '#shared/host/tracing.ts';
+import { TRACE_LIMITS } from '#shared/wire/codec/trace.ts';
 import { silentLog } from '../support/silent-log.ts';
 import { until } from '../support/until.ts';
 

@@ -1,7 +1,7 @@
 /** Goal: the clients of the tests with real clusters notice what they claim to notice. Method: a store in a Map, with a bug injected. */
 import { expect, test } from '@jest/globals';
-import { KeyValue } from '../../shared/wire/gen-store/etcd/kv.ts';
-import { RangeResponse } from '../../shared/wire/gen-store/etcd/rpc.ts';
+import { KeyValue } from '#shared/wire/gen-store/etcd/kv.ts';
+import { RangeResponse } from '#shared/wire/gen-store/etcd/rpc.ts';
 import { StoreClients } from '../support/store-clients.ts';
 import type { StoreLink } from '../support/store-clients.ts';
 

@@ -1,7 +1,7 @@
 /**
  * The types shared by the nodes and the search: the actions that can happen to a node, and their outcomes.
  */
-import type { FromAcceptor, ToAcceptor, ToLearner } from '../../shared/paxos/messages.ts';
+import type { FromAcceptor, ToAcceptor, ToLearner } from '#shared/paxos/messages.ts';
 
 /** The content of a message, or of an entry in the checker's record. */
 export type Body =

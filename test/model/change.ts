@@ -11,11 +11,11 @@
  *
  * The search ends when no new inheritance appears, which covers chains of reconfigurations of any length.
  */
-import { fromClosed, fromComplete } from '../../shared/paxos/acceptor/inheritance.ts';
-import type { Window } from '../../shared/paxos/acceptor/inheritance.ts';
-import { isInherited } from '../../shared/paxos/ballot.ts';
-import { hasBothQuorums } from '../../shared/membership/configuration.ts';
-import type { AcceptorRecord, Promised } from '../../shared/paxos/messages.ts';
+import { fromClosed, fromComplete } from '#shared/paxos/acceptor/inheritance.ts';
+import type { Window } from '#shared/paxos/acceptor/inheritance.ts';
+import { isInherited } from '#shared/paxos/ballot.ts';
+import { hasBothQuorums } from '#shared/membership/configuration.ts';
+import type { AcceptorRecord, Promised } from '#shared/paxos/messages.ts';
 import { canonical } from './canonical.ts';
 import type { Action } from './actions.ts';
 import { historyOf } from './locals.ts';

@@ -3,15 +3,15 @@
  * pauses in a long command, saves, drops old entries, crashes, loses a row, and copies from other learners. A state is
  * recreated by replaying the actions that led to it.
  */
-import { Batch } from '../../shared/base/batch.ts';
-import { SynodError, messageOf } from '../../shared/base/errors.ts';
-import { counters } from '../../shared/machine/counters.ts';
-import { encodeEntry } from '../../shared/machine/entry.ts';
-import type { Entry } from '../../shared/machine/entry.ts';
-import { decodeJson, encodeJson } from '../../shared/machine/json.ts';
-import type { CopiedRow, CopyHeader } from '../../shared/replica/copies.ts';
-import { KINDS } from '../../shared/replica/keys.ts';
-import type { Replica } from '../../shared/replica/replica.ts';
+import { Batch } from '#shared/base/batch.ts';
+import { SynodError, messageOf } from '#shared/base/errors.ts';
+import { counters } from '#shared/machine/counters.ts';
+import { encodeEntry } from '#shared/machine/entry.ts';
+import type { Entry } from '#shared/machine/entry.ts';
+import { decodeJson, encodeJson } from '#shared/machine/json.ts';
+import type { CopiedRow, CopyHeader } from '#shared/replica/copies.ts';
+import { KINDS } from '#shared/replica/keys.ts';
+import type { Replica } from '#shared/replica/replica.ts';
 import { MemoryDisk, openMemoryReplica } from '../../services/local/embedded/memory-replica.ts';
 import { canonical } from './canonical.ts';
 import { onResult } from '../support/replica.ts';

@@ -2,7 +2,7 @@
  * An in-memory journal whose syncs are separate actions of the search. A crash either loses or keeps the unsynced
  * entries.
  */
-import type { Journal } from '../../shared/journal/port.ts';
+import type { Journal } from '#shared/journal/port.ts';
 
 export class ModelJournal implements Journal {
   onSynced: (synced: number) => void = () => undefined;

@@ -4,7 +4,7 @@
  * messages. So each state here is mapped to its "image": the messages sent, ignoring proposers, clients and
  * per-receiver copies.
  */
-import { compareBallots, formatBallot, type Ballot } from '../../shared/paxos/ballot.ts';
+import { compareBallots, formatBallot, type Ballot } from '#shared/paxos/ballot.ts';
 import type { Packet } from './record.ts';
 import { valuesIn } from './record.ts';
 import { Search, type Result } from './search.ts';

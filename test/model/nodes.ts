@@ -3,21 +3,21 @@
  * its outcome; `key` identifies its state. This file contains no protocol logic.
  */
 import { setImmediate } from 'node:timers/promises';
-import { Batch } from '../../shared/base/batch.ts';
-import type { Fifo } from '../../shared/base/fifo.ts';
-import { Acceptor, type AcceptorEvent, type AcceptorOptions } from '../../shared/paxos/acceptor/acceptor.ts';
-import { wholeRecord } from '../../shared/paxos/acceptor/inheritance.ts';
-import { compareBallots, sameBallot, type Ballot } from '../../shared/paxos/ballot.ts';
-import { Learner } from '../../shared/paxos/learner.ts';
-import type { LearnerEvent } from '../../shared/paxos/learner-events.ts';
-import type { AcceptorRecord } from '../../shared/paxos/messages.ts';
-import type { Note } from '../../shared/paxos/notes.ts';
-import { Proposer, type ProposerEvent } from '../../shared/paxos/proposer/proposer.ts';
-import type { Admission, ProposerEffect, ProposerOptions } from '../../shared/paxos/proposer/context.ts';
-import { bitCount, type QuorumSystem } from '../../shared/paxos/quorum/quorum.ts';
+import { Batch } from '#shared/base/batch.ts';
+import type { Fifo } from '#shared/base/fifo.ts';
+import { Acceptor, type AcceptorEvent, type AcceptorOptions } from '#shared/paxos/acceptor/acceptor.ts';
+import { wholeRecord } from '#shared/paxos/acceptor/inheritance.ts';
+import { compareBallots, sameBallot, type Ballot } from '#shared/paxos/ballot.ts';
+import { Learner } from '#shared/paxos/learner.ts';
+import type { LearnerEvent } from '#shared/paxos/learner-events.ts';
+import type { AcceptorRecord } from '#shared/paxos/messages.ts';
+import type { Note } from '#shared/paxos/notes.ts';
+import { Proposer, type ProposerEvent } from '#shared/paxos/proposer/proposer.ts';
+import type { Admission, ProposerEffect, ProposerOptions } from '#shared/paxos/proposer/context.ts';
+import { bitCount, type QuorumSystem } from '#shared/paxos/quorum/quorum.ts';
 import { acceptorLimits } from '../support/acceptor.ts';
 import { AcceptorNode, replay, type Outgoing } from '../../services/acceptor/node.ts';
-import { decodeRecord } from '../../shared/wire/codec/record.ts';
+import { decodeRecord } from '#shared/wire/codec/record.ts';
 import { canonical, TIME_BEGIN, TIME_JUMP } from './canonical.ts';
 import type { Claim, Action, Out, Outcome } from './actions.ts';
 import { ModelJournal } from './journal.ts';

@@ -3,9 +3,9 @@
  * trusting any node. The network never forgets a message, so it serves as the record and no extra state is needed.
  */
 import { createHash } from 'node:crypto';
-import { compareBallots, FAST, formatBallot, sameBallot, type Ballot } from '../../shared/paxos/ballot.ts';
-import type { Accept, Promised, Votes } from '../../shared/paxos/messages.ts';
-import { bitCount } from '../../shared/paxos/quorum/quorum.ts';
+import { compareBallots, FAST, formatBallot, sameBallot, type Ballot } from '#shared/paxos/ballot.ts';
+import type { Accept, Promised, Votes } from '#shared/paxos/messages.ts';
+import { bitCount } from '#shared/paxos/quorum/quorum.ts';
 import type { Body, Claim } from './actions.ts';
 import { NO_OP, textOf, valuesOf } from './nodes.ts';
 

@@ -1,5 +1,5 @@
 /** Formats a history, such as a counterexample, as readable lines. */
-import { formatBallot } from '../../shared/paxos/ballot.ts';
+import { formatBallot } from '#shared/paxos/ballot.ts';
 import type { Body, Action } from './actions.ts';
 import type { Local } from './locals.ts';
 import { valuesIn } from './record.ts';

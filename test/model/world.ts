@@ -1,8 +1,8 @@
 /**
  * A "world" is a small cluster for the model checker: its nodes, and limits on what may happen. worlds.ts lists them.
  */
-import type { AcceptorRecord } from '../../shared/paxos/messages.ts';
-import type { QuorumSystem } from '../../shared/paxos/quorum/quorum.ts';
+import type { AcceptorRecord } from '#shared/paxos/messages.ts';
+import type { QuorumSystem } from '#shared/paxos/quorum/quorum.ts';
 import { Actions, LocalTable } from './locals.ts';
 import type { Needed } from './record.ts';
 import { AcceptorInWorld, LearnerInWorld, ProposerInWorld, type ProposerLimits } from './nodes.ts';

@@ -2,7 +2,7 @@
  * The worlds that the model checker searches. Each is small enough to search exhaustively, and large enough to show the
  * behaviour that it tests.
  */
-import { bySize, majority } from '../../shared/paxos/quorum/quorum.ts';
+import { bySize, majority } from '#shared/paxos/quorum/quorum.ts';
 import type { Change } from './change.ts';
 import type { ProposerLimits } from './nodes.ts';
 import type { World } from './world.ts';

@@ -12,7 +12,7 @@ import { catalogue, readScrape } from '../../deploy/monitoring/catalogue.ts';
 import { DASHBOARDS } from '../../deploy/monitoring/files.ts';
 import { readRules } from '../../deploy/monitoring/rules.ts';
 import { prometheusConfig } from '../../deploy/monitoring/prometheus/config.ts';
-import { connect } from '../../shared/client/index.ts';
+import { connect } from '#shared/client/index.ts';
 import { Harness, ROOT, built, eventually } from '../support/cluster.ts';
 import { freePorts } from '../support/ports.ts';
 import { HANGS_MS } from '../support/until.ts';

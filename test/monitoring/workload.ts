@@ -1,11 +1,11 @@
 /** Makes all kinds of things happen to a cluster, so that what is shown of them can be looked at. */
 import { spawn } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
-import { SynodError } from '../../shared/base/errors.ts';
-import { clientHeader } from '../../shared/client/client.ts';
-import { ClientError, connect } from '../../shared/client/index.ts';
-import type { SynodClient } from '../../shared/client/index.ts';
-import { ProposerServiceService } from '../../shared/wire/gen/synod/v1/proposer_service.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import { clientHeader } from '#shared/client/client.ts';
+import { ClientError, connect } from '#shared/client/index.ts';
+import type { SynodClient } from '#shared/client/index.ts';
+import { ProposerServiceService } from '#shared/wire/gen/synod/v1/proposer_service.ts';
 import type { Harness } from '../support/cluster.ts';
 import { eventually, main, synodctl } from '../support/cluster.ts';
 

@@ -12,7 +12,7 @@ import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
 import { buildSync } from 'esbuild';
 import { claimPortBase } from '../../services/local/layout.ts';
 import type { PortClaim } from '../../services/local/layout.ts';
-import { VERSION } from '../../shared/process/version.ts';
+import { VERSION } from '#shared/process/version.ts';
 import { ROOT, built, eventually, scratch } from '../support/cluster.ts';
 import { parsePage } from '../support/markdown.ts';
 

@@ -2,12 +2,12 @@
  * A simulated client. It retries with the same ids through any proposer, sometimes through two at once, and reports
  * every answer to the oracle.
  */
-import { decodeEntry, encodeEntry } from '../../shared/machine/entry.ts';
-import { MACHINE_LOG_PREFIX, sessionOpening } from '../../shared/machine/machines.ts';
+import { decodeEntry, encodeEntry } from '#shared/machine/entry.ts';
+import { MACHINE_LOG_PREFIX, sessionOpening } from '#shared/machine/machines.ts';
 import type { Prng } from '../support/prng.ts';
 import { RefusedError } from '../../services/proposer/propose.ts';
-import { PROTOCOLS } from '../../shared/wire/codec/client.ts';
-import type { ProposeRequest, ProposeResponse } from '../../shared/wire/gen/synod/v1/proposer_service.ts';
+import { PROTOCOLS } from '#shared/wire/codec/client.ts';
+import type { ProposeRequest, ProposeResponse } from '#shared/wire/gen/synod/v1/proposer_service.ts';
 import { MemoryCall } from '../support/calls.ts';
 import { hex, type World } from './node.ts';
 import { ORDERED_LOG } from './requests/plan.ts';

@@ -2,7 +2,7 @@
  * An independent model of the counters state machine. The first learner to apply a slot advances the model; every
  * learner, also after a restart, must produce the model's result.
  */
-import type { CounterCommand, CounterResult } from '../../shared/machine/counters.ts';
+import type { CounterCommand, CounterResult } from '#shared/machine/counters.ts';
 
 export class CounterModel {
   readonly #values = new Map<string, number>();

@@ -2,9 +2,9 @@
  * An independent reader of an acceptor's journal, which shows what would survive a power loss at this moment. It parses
  * records as syncs make them durable, so that the oracle can check each outgoing message against them (R3, R10).
  */
-import { tombstoneOf } from '../../shared/base/tombstone.ts';
-import { entriesOf, payloadIsWhole, readHeader, recordBytes, seedOf } from '../../shared/journal/record.ts';
-import { parseStart, segmentNumber } from '../../shared/journal/segment.ts';
+import { tombstoneOf } from '#shared/base/tombstone.ts';
+import { entriesOf, payloadIsWhole, readHeader, recordBytes, seedOf } from '#shared/journal/record.ts';
+import { parseStart, segmentNumber } from '#shared/journal/segment.ts';
 import {
   BALLOT_ZERO,
   compareBallots,
@@ -13,9 +13,9 @@ import {
   maxBallot,
   sameBallot,
   type Ballot,
-} from '../../shared/paxos/ballot.ts';
-import type { AcceptorRecord } from '../../shared/paxos/messages.ts';
-import { decodeRecord } from '../../shared/wire/codec/record.ts';
+} from '#shared/paxos/ballot.ts';
+import type { AcceptorRecord } from '#shared/paxos/messages.ts';
+import { decodeRecord } from '#shared/wire/codec/record.ts';
 import type { MemoryDisk } from '../../services/local/embedded/memory-disk.ts';
 import { identityBySight } from './oracle.ts';
 

@@ -2,9 +2,9 @@
  * An acceptor's simulated disk. It can be slow or full, fail a sync, or crash its process in mid-write, and it shows
  * the oracle what is durable.
  */
-import { journalOf } from '../../shared/journal/parts.ts';
-import { NO_CHANGE, type ConfigurationState } from '../../shared/membership/successor.ts';
-import { decodeConfigurationState } from '../../shared/wire/codec/configuration.ts';
+import { journalOf } from '#shared/journal/parts.ts';
+import { NO_CHANGE, type ConfigurationState } from '#shared/membership/successor.ts';
+import { decodeConfigurationState } from '#shared/wire/codec/configuration.ts';
 import type { Prng } from '../support/prng.ts';
 import { diskError, MemoryDisk, type DiskOp } from '../../services/local/embedded/memory-disk.ts';
 import { mayDelete } from './changes/chain.ts';

@@ -1,9 +1,9 @@
 /** Carries out the parts of a plan, and heals all faults when the fault period ends. */
 import type { Prng } from '../support/prng.ts';
-import { assertNever } from '../../shared/base/assert.ts';
-import { Batch } from '../../shared/base/batch.ts';
-import { ballotIn, CLASSIC } from '../../shared/paxos/ballot.ts';
-import type { Accept } from '../../shared/paxos/messages.ts';
+import { assertNever } from '#shared/base/assert.ts';
+import { Batch } from '#shared/base/batch.ts';
+import { ballotIn, CLASSIC } from '#shared/paxos/ballot.ts';
+import type { Accept } from '#shared/paxos/messages.ts';
 import { CLUSTER, SimAcceptor } from './acceptor.ts';
 import { Operator } from './changes/operator.ts';
 import { GroupOperator } from './changes/groups.ts';

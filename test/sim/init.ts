@@ -3,10 +3,10 @@
  * the saved record carries over between steps.
  */
 import { initialise } from '../../services/acceptor/reconfiguration/founding.ts';
-import { SynodError } from '../../shared/base/errors.ts';
-import { stepInit } from '../../shared/reconfiguration/init.ts';
-import type { Initialised, InitRecord } from '../../shared/reconfiguration/init.ts';
-import type { Disks } from '../../shared/membership/introduction.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import { stepInit } from '#shared/reconfiguration/init.ts';
+import type { Initialised, InitRecord } from '#shared/reconfiguration/init.ts';
+import type { Disks } from '#shared/membership/introduction.ts';
 import type { SimAcceptor } from './acceptor.ts';
 import type { World } from './node.ts';
 

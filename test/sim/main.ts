@@ -3,7 +3,7 @@ import { execFileSync } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
 import { parseArgs } from 'node:util';
-import { messageOf } from '../../shared/base/errors.ts';
+import { messageOf } from '#shared/base/errors.ts';
 import { Batch, type BatchResult } from './batch.ts';
 import { COVERED_FROM_SEEDS } from './coverage.ts';
 import { minimise } from './minimise.ts';

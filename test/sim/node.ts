@@ -1,11 +1,11 @@
 /** The base of all simulated processes: starts and crashes, a private clock, stalls, and access to the network. */
 import type { Prng } from '../support/prng.ts';
-import type { Configuration } from '../../shared/membership/configuration.ts';
-import type { Note } from '../../shared/paxos/notes.ts';
-import type { QuorumSystem } from '../../shared/paxos/quorum/quorum.ts';
-import type { SessionLimits } from '../../shared/machine/sessions.ts';
-import type { Clock } from '../../shared/base/clock.ts';
-import type { InboxPorts } from '../../shared/base/inbox.ts';
+import type { Configuration } from '#shared/membership/configuration.ts';
+import type { Note } from '#shared/paxos/notes.ts';
+import type { QuorumSystem } from '#shared/paxos/quorum/quorum.ts';
+import type { SessionLimits } from '#shared/machine/sessions.ts';
+import type { Clock } from '#shared/base/clock.ts';
+import type { InboxPorts } from '#shared/base/inbox.ts';
 import type { SimAcceptor } from './acceptor.ts';
 import type { Chain } from './changes/chain.ts';
 import type { Moment } from './changes/plan.ts';

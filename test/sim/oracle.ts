@@ -3,11 +3,11 @@
  * never trusts a node's internal state. A broken rule throws a Violation.
  */
 import { createHash } from 'node:crypto';
-import { Batch } from '../../shared/base/batch.ts';
-import { tombstoneOf } from '../../shared/base/tombstone.ts';
-import type { Applied } from '../../shared/machine/sessions.ts';
-import { decodeEntry, type Command, type Entry, type UnknownEntry } from '../../shared/machine/entry.ts';
-import type { AcceptorLogStatus } from '../../shared/paxos/acceptor/acceptor.ts';
+import { Batch } from '#shared/base/batch.ts';
+import { tombstoneOf } from '#shared/base/tombstone.ts';
+import type { Applied } from '#shared/machine/sessions.ts';
+import { decodeEntry, type Command, type Entry, type UnknownEntry } from '#shared/machine/entry.ts';
+import type { AcceptorLogStatus } from '#shared/paxos/acceptor/acceptor.ts';
 import {
   CLASSIC,
   compareBallots,
@@ -16,11 +16,11 @@ import {
   maxBallot,
   type Ballot,
   type Owner,
-} from '../../shared/paxos/ballot.ts';
-import { ENDED_TIP } from '../../shared/paxos/messages.ts';
-import type { Accept, Prepare, Promised, ToLearner, VoteRange } from '../../shared/paxos/messages.ts';
+} from '#shared/paxos/ballot.ts';
+import { ENDED_TIP } from '#shared/paxos/messages.ts';
+import type { Accept, Prepare, Promised, ToLearner, VoteRange } from '#shared/paxos/messages.ts';
 import type { Outgoing } from '../../services/acceptor/node.ts';
-import { PROBE } from '../../shared/paxos/messages.ts';
+import { PROBE } from '#shared/paxos/messages.ts';
 import { CounterModel } from './counters.ts';
 import type { DiskView } from './disk-view.ts';
 import { COUNTERS } from './plan.ts';

@@ -2,9 +2,9 @@
  * Turns a seed into a plan: a cluster setup and a list of timed parts, each a fault or a client operation. Everything
  * is drawn before the run starts, so minimise.ts can remove single parts without changing the others.
  */
-import type { CounterCommand } from '../../shared/machine/counters.ts';
-import { machineLog } from '../../shared/machine/machines.ts';
-import type { RetentionCommand } from '../../shared/machine/retention.ts';
+import type { CounterCommand } from '#shared/machine/counters.ts';
+import { machineLog } from '#shared/machine/machines.ts';
+import type { RetentionCommand } from '#shared/machine/retention.ts';
 import { Prng } from '../support/prng.ts';
 import { hasChanges, losesMachines, withChanges, withListChanges, withLostMachines } from './changes/plan.ts';
 import type { ChangeDoing, ChangesSetup } from './changes/plan.ts';

@@ -1,14 +1,14 @@
 /** The streams on which a learner sends its commands to proposers, over the simulated network: any message may be lost or late. */
 import type { ProposalStream, Proposers, StreamEvent, StreamHello } from '../../services/learner/replicated-log.ts';
-import { SynodError } from '../../shared/base/errors.ts';
-import { parseReason } from '../../shared/base/reasons.ts';
-import { clientIdOf } from '../../shared/machine/client-id.ts';
-import { encodeEntry } from '../../shared/machine/entry.ts';
-import { sessionOpening } from '../../shared/machine/machines.ts';
-import { OUTCOMES } from '../../shared/wire/codec/peers.ts';
-import { Protocol } from '../../shared/wire/gen/synod/v1/proposer.ts';
-import type { ProposeStreamRequest, ProposeStreamResponse } from '../../shared/wire/gen/synod/v1/proposer_service.ts';
-import { codeOf } from '../../shared/wire/status.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import { parseReason } from '#shared/base/reasons.ts';
+import { clientIdOf } from '#shared/machine/client-id.ts';
+import { encodeEntry } from '#shared/machine/entry.ts';
+import { sessionOpening } from '#shared/machine/machines.ts';
+import { OUTCOMES } from '#shared/wire/codec/peers.ts';
+import { Protocol } from '#shared/wire/gen/synod/v1/proposer.ts';
+import type { ProposeStreamRequest, ProposeStreamResponse } from '#shared/wire/gen/synod/v1/proposer_service.ts';
+import { codeOf } from '#shared/wire/status.ts';
 import { MemoryStream } from '../support/calls.ts';
 import type { SimLearner } from './learner.ts';
 import { LEARNER_HEADER } from './proposer.ts';

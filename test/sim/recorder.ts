@@ -1,11 +1,11 @@
 /** Follows the traces of all nodes of a run, and makes a recording of them (`shared/ops/trace/recording.ts`). Its time is virtual. */
-import { TraceMerger } from '../../shared/client/trace-merge.ts';
-import type { Traced } from '../../shared/client/trace-merge.ts';
-import { Tracer } from '../../shared/trace/tracer.ts';
-import type { TraceQueue } from '../../shared/trace/tracer.ts';
-import { RECORDING_LIMITS, droppedLine, jsonLine, remarkLine } from '../../shared/ops/trace/recording.ts';
-import type { Remark } from '../../shared/ops/trace/recording.ts';
-import type { TraceMember } from '../../shared/wire/codec/trace.ts';
+import { TraceMerger } from '#shared/client/trace-merge.ts';
+import type { Traced } from '#shared/client/trace-merge.ts';
+import { Tracer } from '#shared/trace/tracer.ts';
+import type { TraceQueue } from '#shared/trace/tracer.ts';
+import { RECORDING_LIMITS, droppedLine, jsonLine, remarkLine } from '#shared/ops/trace/recording.ts';
+import type { Remark } from '#shared/ops/trace/recording.ts';
+import type { TraceMember } from '#shared/wire/codec/trace.ts';
 import type { Watch } from './trace-watch.ts';
 
 const FILTER = { log: undefined, proposal: undefined, queueEvents: Infinity, values: true, idle: false };

@@ -12,10 +12,10 @@ import type {
   Remembered,
   Roster,
   RosterState,
-} from '../../shared/membership/introduction.ts';
-import { EMPTY_ROSTER_STATE, formatDisks, sameDisks, sameStart } from '../../shared/membership/introduction.ts';
-import type { RosterEffect, RosterEvent } from '../../shared/membership/roster.ts';
-import { RosterKeeper } from '../../shared/membership/roster.ts';
+} from '#shared/membership/introduction.ts';
+import { EMPTY_ROSTER_STATE, formatDisks, sameDisks, sameStart } from '#shared/membership/introduction.ts';
+import type { RosterEffect, RosterEvent } from '#shared/membership/roster.ts';
+import { RosterKeeper } from '#shared/membership/roster.ts';
 
 interface SimDisk {
   readonly id: string;

@@ -3,12 +3,12 @@
  * and every action must be traced or counted as dropped. Events and actions not yet collected when a node crashes are
  * ignored.
  */
-import { formatBallot, type Ballot } from '../../shared/paxos/ballot.ts';
-import type { ToAcceptor } from '../../shared/paxos/messages.ts';
-import type { Note } from '../../shared/paxos/notes.ts';
+import { formatBallot, type Ballot } from '#shared/paxos/ballot.ts';
+import type { ToAcceptor } from '#shared/paxos/messages.ts';
+import type { Note } from '#shared/paxos/notes.ts';
 import type { Outgoing } from '../../services/acceptor/node.ts';
-import { Tracer, type TraceQueue } from '../../shared/trace/tracer.ts';
-import type { AnyTraceEvent } from '../../shared/wire/codec/trace.ts';
+import { Tracer, type TraceQueue } from '#shared/trace/tracer.ts';
+import type { AnyTraceEvent } from '#shared/wire/codec/trace.ts';
 import type { Oracle } from './oracle.ts';
 
 interface Followed {

@@ -1,7 +1,7 @@
 // Goal: the trace tells the truth. Method: whole clusters under faults, every node followed; what was traced is compared with what the
 // simulated shells did and what the oracle saw. Controls: an event that did not happen, one that is suppressed, a drop that is not counted.
 import { describe, expect, test } from '@jest/globals';
-import type { AnyTraceEvent } from '../../shared/wire/codec/trace.ts';
+import type { AnyTraceEvent } from '#shared/wire/codec/trace.ts';
 import { drawPlan } from './plan.ts';
 import { TraceWatch } from './trace-watch.ts';
 import { simulate, type SimResult } from './world.ts';

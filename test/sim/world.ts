@@ -2,15 +2,15 @@
  * Runs one seed: a whole cluster of production nodes in virtual time, driven by the seed's plan. Safety is checked
  * throughout. After the fault period, enough nodes are healed to form quorums, and all work must finish within HEAL_MS.
  */
-import { messageOf } from '../../shared/base/errors.ts';
+import { messageOf } from '#shared/base/errors.ts';
 import { Prng } from '../support/prng.ts';
-import { LIMITS } from '../../shared/base/limits.ts';
-import { encodeEntry } from '../../shared/machine/entry.ts';
-import type { SessionLimits } from '../../shared/machine/sessions.ts';
-import type { QuorumSystem } from '../../shared/paxos/quorum/quorum.ts';
-import { quorumSystem } from '../../shared/paxos/quorum/setting.ts';
-import type { Configuration } from '../../shared/membership/configuration.ts';
-import type { Note } from '../../shared/paxos/notes.ts';
+import { LIMITS } from '#shared/base/limits.ts';
+import { encodeEntry } from '#shared/machine/entry.ts';
+import type { SessionLimits } from '#shared/machine/sessions.ts';
+import type { QuorumSystem } from '#shared/paxos/quorum/quorum.ts';
+import { quorumSystem } from '#shared/paxos/quorum/setting.ts';
+import type { Configuration } from '#shared/membership/configuration.ts';
+import type { Note } from '#shared/paxos/notes.ts';
 import { SimAcceptor } from './acceptor.ts';
 import { Chain } from './changes/chain.ts';
 import type { Moment } from './changes/plan.ts';

@@ -4,8 +4,8 @@
 import type { ChildProcess } from 'node:child_process';
 import { closeSync, cpSync, existsSync, mkdirSync, openSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { ROLES } from '../../shared/client/local-ports.ts';
-import type { RoleName } from '../../shared/client/local-ports.ts';
+import { ROLES } from '#shared/client/local-ports.ts';
+import type { RoleName } from '#shared/client/local-ports.ts';
 import { ROOT } from '../support/cluster.ts';
 import { end } from './namespace.ts';
 import type { Namespace } from './namespace.ts';

@@ -1,5 +1,5 @@
 /** The process of relay.ts: `node relay-main.ts ADDRESS TLS_FILES_AS_JSON`. */
-import type { TlsFiles } from '../../shared/client/tls.ts';
+import type { TlsFiles } from '#shared/client/tls.ts';
 import { connectToStore } from '../support/store-clients.ts';
 import type { RelayedAnswer, RelayedCall } from './relay.ts';
 

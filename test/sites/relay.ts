@@ -1,6 +1,6 @@
 /** Lets the test process call a store from inside a namespace. relay-main.ts runs there, and makes the calls. */
 import { join } from 'node:path';
-import type { TlsFiles } from '../../shared/client/tls.ts';
+import type { TlsFiles } from '#shared/client/tls.ts';
 import type { StoreRequest, CallResult } from '../linear/store/history.ts';
 import type { StoreLink } from '../support/store-clients.ts';
 import type { Namespace } from './namespace.ts';

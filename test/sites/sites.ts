@@ -3,7 +3,7 @@
  * operator's machine is in a site of its own, so `synodctl` does not reach a site that is cut off.
  */
 import { join } from 'node:path';
-import { ROLES } from '../../shared/client/local-ports.ts';
+import { ROLES } from '#shared/client/local-ports.ts';
 import { built, eventually, main, scratch } from '../support/cluster.ts';
 import type { Ended } from '../support/cluster.ts';
 import { StoreClients } from '../support/store-clients.ts';

@@ -1,9 +1,9 @@
 /** Limits and a scheduler for unit tests of an acceptor's components. */
 import { divideMemory, type Limits } from '../../services/acceptor/limits.ts';
-import { memoryOf } from '../../shared/base/budget.ts';
-import type { Clock } from '../../shared/base/clock.ts';
-import { Scheduler } from '../../shared/base/scheduler.ts';
-import { DEFAULT_TIMING } from '../../shared/base/timing.ts';
+import { memoryOf } from '#shared/base/budget.ts';
+import type { Clock } from '#shared/base/clock.ts';
+import { Scheduler } from '#shared/base/scheduler.ts';
+import { DEFAULT_TIMING } from '#shared/base/timing.ts';
 import { silentLog } from './silent-log.ts';
 
 const STILL: Clock = { now: () => 0, after: () => () => undefined };

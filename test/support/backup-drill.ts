@@ -10,20 +10,20 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { resume } from '../../services/backup/resume.ts';
 import { isShown } from '../../services/learner/serve/entries.ts';
-import { readCatalog } from '../../shared/backup/catalog.ts';
-import { unlessLost } from '../../shared/backup/file.ts';
-import { rebuild } from '../../shared/backup/restore.ts';
-import { storeIn, wayTo } from '../../shared/backup/store-at.ts';
-import { openTarget } from '../../shared/backup/target.ts';
-import { SynodError } from '../../shared/base/errors.ts';
-import { isTransient } from '../../shared/base/retry.ts';
-import { connect } from '../../shared/client/index.ts';
-import type { SynodClient } from '../../shared/client/index.ts';
-import { storeLog } from '../../shared/kv/log.ts';
-import { SnapshotReader } from '../../shared/kv/snapshot.ts';
-import type { Recorded } from '../../shared/kv/snapshot.ts';
-import type { Replica } from '../../shared/replica/replica.ts';
-import { listens } from '../../shared/rpc/listens.ts';
+import { readCatalog } from '#shared/backup/catalog.ts';
+import { unlessLost } from '#shared/backup/file.ts';
+import { rebuild } from '#shared/backup/restore.ts';
+import { storeIn, wayTo } from '#shared/backup/store-at.ts';
+import { openTarget } from '#shared/backup/target.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import { isTransient } from '#shared/base/retry.ts';
+import { connect } from '#shared/client/index.ts';
+import type { SynodClient } from '#shared/client/index.ts';
+import { storeLog } from '#shared/kv/log.ts';
+import { SnapshotReader } from '#shared/kv/snapshot.ts';
+import type { Recorded } from '#shared/kv/snapshot.ts';
+import type { Replica } from '#shared/replica/replica.ts';
+import { listens } from '#shared/rpc/listens.ts';
 import {
   AuthService,
   AuthUserAddRequest,
@@ -31,9 +31,9 @@ import {
   LeaseService,
   MaintenanceService,
   PutRequest,
-} from '../../shared/wire/gen-store/etcd/rpc.ts';
-import type { SnapshotResponse } from '../../shared/wire/gen-store/etcd/rpc.ts';
-import { SnapshotRecord } from '../../shared/wire/gen-store/synod/store/v1/snapshot.ts';
+} from '#shared/wire/gen-store/etcd/rpc.ts';
+import type { SnapshotResponse } from '#shared/wire/gen-store/etcd/rpc.ts';
+import { SnapshotRecord } from '#shared/wire/gen-store/synod/store/v1/snapshot.ts';
 import { built, eventually, Harness, ROOT, runToEnd, scratch } from './cluster.ts';
 import { synodctl } from './synodctl.ts';
 import { HANGS_MS } from './until.ts';

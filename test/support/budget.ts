@@ -1,4 +1,4 @@
-import { Budget } from '../../shared/base/budget.ts';
+import { Budget } from '#shared/base/budget.ts';
 import { silentLog } from './silent-log.ts';
 
 /** Creates a memory budget that neither logs nor sets timers. */

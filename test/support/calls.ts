@@ -1,6 +1,6 @@
 /** In-memory calls and streams for unit tests and the simulator. The test acts as the client. */
-import type { BidiHandler, Call, Listener, Stream } from '../../shared/wire/calls.ts';
-import type { Caller } from '../../shared/wire/codec/header.ts';
+import type { BidiHandler, Call, Listener, Stream } from '#shared/wire/calls.ts';
+import type { Caller } from '#shared/wire/codec/header.ts';
 
 export interface CallFacts {
   readonly caller?: Caller;

@@ -2,11 +2,11 @@
 import { X509Certificate, createPrivateKey, sign } from 'node:crypto';
 import { BitString } from 'asn1js';
 import { Certificate, Extension, GeneralName, GeneralNames } from 'pkijs';
-import { DAY_MS } from '../../shared/base/timing.ts';
-import { issue, makeAuthority } from '../../shared/ops/cert/authority.ts';
-import type { Pair } from '../../shared/ops/cert/authority.ts';
-import { makePair } from '../../shared/ops/cert/x509.ts';
-import type { Content } from '../../shared/ops/cert/x509.ts';
+import { DAY_MS } from '#shared/base/timing.ts';
+import { issue, makeAuthority } from '#shared/ops/cert/authority.ts';
+import type { Pair } from '#shared/ops/cert/authority.ts';
+import { makePair } from '#shared/ops/cert/x509.ts';
+import type { Content } from '#shared/ops/cert/x509.ts';
 
 const NAMES = '2.5.29.17';
 /** The kinds of names in a certificate (RFC 5280, section 4.2.1.6). */

@@ -1,9 +1,9 @@
 /** Helpers for unit tests of reconfiguration: configurations, and the hand-over of votes from one to the next. */
-import { fromClosed, wholeRecord } from '../../shared/paxos/acceptor/inheritance.ts';
-import { firstConfiguration, successorOf } from '../../shared/membership/configuration.ts';
-import type { Configuration, ConfigurationMember } from '../../shared/membership/configuration.ts';
-import type { AcceptorRecord, Promised } from '../../shared/paxos/messages.ts';
-import type { QuorumSystem } from '../../shared/paxos/quorum/quorum.ts';
+import { fromClosed, wholeRecord } from '#shared/paxos/acceptor/inheritance.ts';
+import { firstConfiguration, successorOf } from '#shared/membership/configuration.ts';
+import type { Configuration, ConfigurationMember } from '#shared/membership/configuration.ts';
+import type { AcceptorRecord, Promised } from '#shared/paxos/messages.ts';
+import type { QuorumSystem } from '#shared/paxos/quorum/quorum.ts';
 import { AcceptorRig, LOG } from './paxos.ts';
 import { addressOf } from './reconfiguring-cluster.ts';
 

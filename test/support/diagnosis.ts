@@ -1,6 +1,6 @@
-import { diagnose } from '../../shared/ops/diagnosis/diagnose.ts';
-import { POLICIES } from '../../shared/ops/diagnosis/findings.ts';
-import type { Member } from '../../shared/ops/member.ts';
+import { diagnose } from '#shared/ops/diagnosis/diagnose.ts';
+import { POLICIES } from '#shared/ops/diagnosis/findings.ts';
+import type { Member } from '#shared/ops/member.ts';
 
 /**
  * Returns the codes behind the first line of `synodctl status`: the verdict, then each finding shown with it, such as

@@ -2,7 +2,7 @@
 import { createSocket } from 'node:dgram';
 import type { Socket } from 'node:dgram';
 import { isIPv6 } from 'node:net';
-import type { HostPort } from '../../shared/process/config/values.ts';
+import type { HostPort } from '#shared/process/config/values.ts';
 
 export interface Srv {
   readonly target: string;

@@ -4,13 +4,13 @@
  */
 import { Metadata } from '@grpc/grpc-js';
 import type { Client, ClientDuplexStream, ServiceError } from '@grpc/grpc-js';
-import { LeaseService, WatchService } from '../../shared/wire/gen-store/etcd/rpc.ts';
+import { LeaseService, WatchService } from '#shared/wire/gen-store/etcd/rpc.ts';
 import type {
   LeaseKeepAliveRequest,
   LeaseKeepAliveResponse,
   WatchRequest,
   WatchResponse,
-} from '../../shared/wire/gen-store/etcd/rpc.ts';
+} from '#shared/wire/gen-store/etcd/rpc.ts';
 import { grpcClient } from './grpc-client.ts';
 import { until } from './until.ts';
 import type { AnyMethod, Step } from './etcd-workload.ts';

@@ -5,11 +5,11 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { gunzipSync } from 'node:zlib';
-import { withStore } from '../../shared/client/store/client.ts';
-import type { StoreClient } from '../../shared/client/store/client.ts';
-import { ALL_KEYS } from '../../shared/client/store/keys.ts';
-import { Permission_Type } from '../../shared/wire/gen-store/etcd/auth.ts';
-import * as rpc from '../../shared/wire/gen-store/etcd/rpc.ts';
+import { withStore } from '#shared/client/store/client.ts';
+import type { StoreClient } from '#shared/client/store/client.ts';
+import { ALL_KEYS } from '#shared/client/store/keys.ts';
+import { Permission_Type } from '#shared/wire/gen-store/etcd/auth.ts';
+import * as rpc from '#shared/wire/gen-store/etcd/rpc.ts';
 import { comparable } from './etcd-peer.ts';
 import { utf8 } from './store.ts';
 

@@ -16,8 +16,8 @@ import type {
   RequestOp,
   TxnRequest,
   WatchCreateRequest,
-} from '../../shared/wire/gen-store/etcd/rpc.ts';
-import { KVService, LeaseRevokeRequest, LeaseService } from '../../shared/wire/gen-store/etcd/rpc.ts';
+} from '#shared/wire/gen-store/etcd/rpc.ts';
+import { KVService, LeaseRevokeRequest, LeaseService } from '#shared/wire/gen-store/etcd/rpc.ts';
 
 /** Any unary gRPC method, with its message types erased. */
 export interface AnyMethod {

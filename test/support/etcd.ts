@@ -4,7 +4,7 @@
 import { spawn } from 'node:child_process';
 import type { ChildProcess } from 'node:child_process';
 import { join } from 'node:path';
-import type { TlsFiles } from '../../shared/client/index.ts';
+import type { TlsFiles } from '#shared/client/index.ts';
 import { eventually } from './cluster.ts';
 import { runOrThrow } from './run-or-throw.ts';
 import { tools } from './tools.ts';

@@ -4,18 +4,18 @@
  */
 import type { Socket } from 'node:net';
 import { Duplex } from 'node:stream';
-import type { Route } from '../../shared/rpc/server/call.ts';
-import { Connection } from '../../shared/rpc/server/connection.ts';
-import type { Hub } from '../../shared/rpc/server/connection.ts';
-import { FRAME, PREFACE } from '../../shared/rpc/server/frames.ts';
-import { SERVER_LIMITS } from '../../shared/rpc/server/limits.ts';
-import type { Refusal, ServerLimits } from '../../shared/rpc/server/limits.ts';
+import type { Route } from '#shared/rpc/server/call.ts';
+import { Connection } from '#shared/rpc/server/connection.ts';
+import type { Hub } from '#shared/rpc/server/connection.ts';
+import { FRAME, PREFACE } from '#shared/rpc/server/frames.ts';
+import { SERVER_LIMITS } from '#shared/rpc/server/limits.ts';
+import type { Refusal, ServerLimits } from '#shared/rpc/server/limits.ts';
 import { frame, splitFrames } from './raw-client.ts';
 import type { Received } from './raw-client.ts';
-import { Admission } from '../../shared/rpc/server/admission.ts';
-import { memoryOf } from '../../shared/base/budget.ts';
-import { Scheduler } from '../../shared/base/scheduler.ts';
-import { DEFAULT_TIMING } from '../../shared/base/timing.ts';
+import { Admission } from '#shared/rpc/server/admission.ts';
+import { memoryOf } from '#shared/base/budget.ts';
+import { Scheduler } from '#shared/base/scheduler.ts';
+import { DEFAULT_TIMING } from '#shared/base/timing.ts';
 import { ManualClock } from './manual-clock.ts';
 import { silentLog } from './silent-log.ts';
 

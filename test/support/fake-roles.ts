@@ -4,17 +4,17 @@
  */
 import { Metadata, Server, ServerCredentials, status as Status } from '@grpc/grpc-js';
 import type { ServerDuplexStream, ServerUnaryCall, ServerWritableStream, sendUnaryData } from '@grpc/grpc-js';
-import { ANY_SESSION } from '../../shared/client/leader-search.ts';
-import { idOfClient } from '../../shared/client/proposal-id.ts';
-import type { Outcome } from '../../shared/base/errors.ts';
-import type { Reason } from '../../shared/base/reasons.ts';
-import type { LearnedEntry } from '../../shared/wire/gen/synod/v1/learner.ts';
-import { AcceptorServiceService } from '../../shared/wire/gen/synod/v1/acceptor_service.ts';
+import { ANY_SESSION } from '#shared/client/leader-search.ts';
+import { idOfClient } from '#shared/client/proposal-id.ts';
+import type { Outcome } from '#shared/base/errors.ts';
+import type { Reason } from '#shared/base/reasons.ts';
+import type { LearnedEntry } from '#shared/wire/gen/synod/v1/learner.ts';
+import { AcceptorServiceService } from '#shared/wire/gen/synod/v1/acceptor_service.ts';
 import type {
   AcceptorServiceLogsResponse,
   AcceptorServiceStatusResponse,
-} from '../../shared/wire/gen/synod/v1/acceptor_service.ts';
-import { LearnerServiceService } from '../../shared/wire/gen/synod/v1/learner_service.ts';
+} from '#shared/wire/gen/synod/v1/acceptor_service.ts';
+import { LearnerServiceService } from '#shared/wire/gen/synod/v1/learner_service.ts';
 import type {
   EndRequest,
   EndResponse,
@@ -24,9 +24,9 @@ import type {
   ReadResponse,
   SubscribeRequest,
   SubscribeResponse,
-} from '../../shared/wire/gen/synod/v1/learner_service.ts';
-import type { Progress } from '../../shared/wire/gen/synod/v1/proposer.ts';
-import { ProposerServiceService } from '../../shared/wire/gen/synod/v1/proposer_service.ts';
+} from '#shared/wire/gen/synod/v1/learner_service.ts';
+import type { Progress } from '#shared/wire/gen/synod/v1/proposer.ts';
+import { ProposerServiceService } from '#shared/wire/gen/synod/v1/proposer_service.ts';
 import type {
   MoveLeaderRequest,
   MoveLeaderResponse,
@@ -38,7 +38,7 @@ import type {
   ProposeStreamResponse,
   ProposeWithProgressRequest,
   ProposeWithProgressResponse,
-} from '../../shared/wire/gen/synod/v1/proposer_service.ts';
+} from '#shared/wire/gen/synod/v1/proposer_service.ts';
 
 export const BALLOT = { round: 3, proposer: 1, incarnation: Buffer.alloc(8, 0xab), kind: 2 } as const;
 export const BALLOT_TEXT = '3.p1.abababab';

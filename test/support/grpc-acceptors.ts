@@ -4,35 +4,35 @@ import { acceptorSettings } from '../../services/acceptor/config.ts';
 import type { AcceptorConfig } from '../../services/acceptor/config.ts';
 import { startAcceptor } from '../../services/acceptor/grpc/start.ts';
 import type { RunningAcceptor } from '../../services/acceptor/grpc/start.ts';
-import { Batch } from '../../shared/base/batch.ts';
-import type { SynodError } from '../../shared/base/errors.ts';
-import { CLASSIC } from '../../shared/paxos/ballot.ts';
-import type { Ballot } from '../../shared/paxos/ballot.ts';
-import type { Accept, FromAcceptor, Prepare, ToAcceptor } from '../../shared/paxos/messages.ts';
-import { configurationId } from '../../shared/host/configuration.ts';
-import { connect } from '../../shared/rpc/connection.ts';
-import type { ChannelTuning } from '../../shared/rpc/tuning.ts';
-import type { Connection } from '../../shared/rpc/connection.ts';
-import { raw } from '../../shared/wire/raw.ts';
-import { realClock } from '../../shared/process/clock.ts';
-import type { Clock } from '../../shared/base/clock.ts';
-import type { Disk } from '../../shared/base/disk.ts';
+import { Batch } from '#shared/base/batch.ts';
+import type { SynodError } from '#shared/base/errors.ts';
+import { CLASSIC } from '#shared/paxos/ballot.ts';
+import type { Ballot } from '#shared/paxos/ballot.ts';
+import type { Accept, FromAcceptor, Prepare, ToAcceptor } from '#shared/paxos/messages.ts';
+import { configurationId } from '#shared/host/configuration.ts';
+import { connect } from '#shared/rpc/connection.ts';
+import type { ChannelTuning } from '#shared/rpc/tuning.ts';
+import type { Connection } from '#shared/rpc/connection.ts';
+import { raw } from '#shared/wire/raw.ts';
+import { realClock } from '#shared/process/clock.ts';
+import type { Clock } from '#shared/base/clock.ts';
+import type { Disk } from '#shared/base/disk.ts';
 import {
   decodeSessionResponse,
   encodeSessionHello,
   encodeToAcceptor,
   writeAccept,
   writePrepare,
-} from '../../shared/wire/codec/acceptor.ts';
-import type { Configuration } from '../../shared/membership/configuration.ts';
-import type { Header } from '../../shared/wire/codec/header.ts';
-import { writeHeader } from '../../shared/wire/codec/header.ts';
-import type { Welcome } from '../../shared/wire/codec/introduction.ts';
-import { decodeFollowResponse, encodeFollowHello, encodeFromLearner } from '../../shared/wire/codec/learner.ts';
-import type { FollowHello, FromLearner, ToLearnerOrTip } from '../../shared/wire/codec/learner.ts';
-import { AcceptorServiceService as Service } from '../../shared/wire/gen/synod/v1/acceptor_service.ts';
-import type { AcceptResponse, PrepareResponse } from '../../shared/wire/gen/synod/v1/acceptor_service.ts';
-import { errorOf } from '../../shared/wire/status.ts';
+} from '#shared/wire/codec/acceptor.ts';
+import type { Configuration } from '#shared/membership/configuration.ts';
+import type { Header } from '#shared/wire/codec/header.ts';
+import { writeHeader } from '#shared/wire/codec/header.ts';
+import type { Welcome } from '#shared/wire/codec/introduction.ts';
+import { decodeFollowResponse, encodeFollowHello, encodeFromLearner } from '#shared/wire/codec/learner.ts';
+import type { FollowHello, FromLearner, ToLearnerOrTip } from '#shared/wire/codec/learner.ts';
+import { AcceptorServiceService as Service } from '#shared/wire/gen/synod/v1/acceptor_service.ts';
+import type { AcceptResponse, PrepareResponse } from '#shared/wire/gen/synod/v1/acceptor_service.ts';
+import { errorOf } from '#shared/wire/status.ts';
 import { MemoryDisk } from '../../services/local/embedded/memory-disk.ts';
 import { createCluster } from './init.ts';
 import { until } from './until.ts';

@@ -2,7 +2,7 @@
  * A black-box checker that compares the results clients received with the logs that the learners hold. It knows nothing
  * of ballots or leaders. Its properties must hold whatever faults occurred during the run.
  */
-import type { Outcome } from '../../shared/base/errors.ts';
+import type { Outcome } from '#shared/base/errors.ts';
 
 /** The result that a client received for its proposal. */
 export type Told =

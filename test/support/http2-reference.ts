@@ -2,9 +2,9 @@
  * Simple, slow reference parsers for HTTP/2, written from RFC 7541 and RFC 9113. Tests compare the server's parsers
  * with them. The two share only the standards' constants and tables.
  */
-import { CODE, FLAG, FRAME, PREFACE } from '../../shared/rpc/server/frames.ts';
-import type { ErrorCode } from '../../shared/rpc/server/frames.ts';
-import { HUFFMAN_BITS, STATIC_FIELDS } from '../../shared/rpc/server/tables.ts';
+import { CODE, FLAG, FRAME, PREFACE } from '#shared/rpc/server/frames.ts';
+import type { ErrorCode } from '#shared/rpc/server/frames.ts';
+import { HUFFMAN_BITS, STATIC_FIELDS } from '#shared/rpc/server/tables.ts';
 
 export type Pair = readonly [name: string, value: string];
 

@@ -1,8 +1,8 @@
 /**
  * Generates HTTP/2 client traffic from a seed: header blocks in every encoding, whole connections, and corrupted bytes.
  */
-import { FLAG, FRAME, PREFACE } from '../../shared/rpc/server/frames.ts';
-import { framed } from '../../shared/rpc/server/output.ts';
+import { FLAG, FRAME, PREFACE } from '#shared/rpc/server/frames.ts';
+import { framed } from '#shared/rpc/server/output.ts';
 import type { Prng } from './prng.ts';
 import { frame, uint32 } from './raw-client.ts';
 import { encodeHuffman, Table } from './http2-reference.ts';

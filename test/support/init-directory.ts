@@ -5,9 +5,9 @@ import { tmpdir } from 'node:os';
 import { join, relative } from 'node:path';
 import { afterEach, beforeEach } from '@jest/globals';
 import { run } from '../../services/cli/program.ts';
-import { factsOf } from '../../shared/ops/cert/read.ts';
-import type { Facts } from '../../shared/ops/cert/read.ts';
-import type { ClusterRecord } from '../../shared/ops/directory/record.ts';
+import { factsOf } from '#shared/ops/cert/read.ts';
+import type { Facts } from '#shared/ops/cert/read.ts';
+import type { ClusterRecord } from '#shared/ops/directory/record.ts';
 
 export const listsAt = (host: string, ids = '1-3'): string[] =>
   ['acceptors', 'proposers', 'learners'].flatMap((list, at) => [`--${list}`, `${ids}=${host}:7${at + 1}01`]);

@@ -1,6 +1,6 @@
 /** Creates the cluster of acceptors that a test has started, as `synodctl init` does. */
-import { initialise } from '../../shared/ops/init.ts';
-import type { InitOptions } from '../../shared/ops/init.ts';
+import { initialise } from '#shared/ops/init.ts';
+import type { InitOptions } from '#shared/ops/init.ts';
 
 /** Resolves when all acceptors have stored their roster. */
 export function createCluster(

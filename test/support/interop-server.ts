@@ -5,10 +5,10 @@ import { join } from 'node:path';
 import type { TlsOptions } from 'node:tls';
 import type { ServiceDefinition } from '@grpc/grpc-js';
 import { loadSync } from '@grpc/proto-loader';
-import type { Route, ServedCall } from '../../shared/rpc/server/call.ts';
-import type { Fields } from '../../shared/rpc/server/response-headers.ts';
-import { GrpcServer } from '../../shared/rpc/server/server.ts';
-import type { Listener } from '../../shared/wire/calls.ts';
+import type { Route, ServedCall } from '#shared/rpc/server/call.ts';
+import type { Fields } from '#shared/rpc/server/response-headers.ts';
+import { GrpcServer } from '#shared/rpc/server/server.ts';
+import type { Listener } from '#shared/wire/calls.ts';
 
 export const PROTO = join(import.meta.dirname, '../interop/interop.proto');
 

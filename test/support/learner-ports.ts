@@ -1,10 +1,10 @@
 /** Fake dependencies for unit tests of a learner's components, which use no sockets. */
 import type { LearnerNodePorts } from '../../services/learner/node.ts';
 import type { Resources } from '../../services/learner/serve/calls.ts';
-import { memoryOf } from '../../shared/base/budget.ts';
-import type { Clock } from '../../shared/base/clock.ts';
-import { Scheduler } from '../../shared/base/scheduler.ts';
-import { DEFAULT_TIMING } from '../../shared/base/timing.ts';
+import { memoryOf } from '#shared/base/budget.ts';
+import type { Clock } from '#shared/base/clock.ts';
+import { Scheduler } from '#shared/base/scheduler.ts';
+import { DEFAULT_TIMING } from '#shared/base/timing.ts';
 import { ManualClock } from './manual-clock.ts';
 import { silentLog } from './silent-log.ts';
 

@@ -1,9 +1,9 @@
 /** Generates a load of proposals and records each result, then checks the results against the logs of all learners. */
-import { ClientError, connect } from '../../shared/client/index.ts';
-import type { ProposeStream, SynodClient } from '../../shared/client/index.ts';
+import { ClientError, connect } from '#shared/client/index.ts';
+import type { ProposeStream, SynodClient } from '#shared/client/index.ts';
 import type { Cluster } from '../../services/local/cluster.ts';
-import { clientHeader } from '../../shared/client/client.ts';
-import { LearnerServiceService } from '../../shared/wire/gen/synod/v1/learner_service.ts';
+import { clientHeader } from '#shared/client/client.ts';
+import { LearnerServiceService } from '#shared/wire/gen/synod/v1/learner_service.ts';
 import type { Harness } from './cluster.ts';
 import { eventually } from './cluster.ts';
 import { faultsOf } from './history.ts';

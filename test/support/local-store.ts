@@ -2,15 +2,15 @@
 import { gateway } from '../../services/learner/etcd/grpc/gateway.ts';
 import { monitoringPages } from '../../services/learner/etcd/grpc/pages.ts';
 import { storeServing } from '../../services/learner/etcd/grpc/services.ts';
-import { hashToId } from '../../shared/host/store-ids.ts';
+import { hashToId } from '#shared/host/store-ids.ts';
 import type { ServedStore, StoreSettings } from '../../services/learner/etcd/served-store.ts';
 import type { StoreNode } from '../../services/learner/etcd/node.ts';
-import { Scheduler } from '../../shared/base/scheduler.ts';
-import { realClock } from '../../shared/process/clock.ts';
-import { serve } from '../../shared/rpc/serve.ts';
-import type { RunningServer, ServeOptions } from '../../shared/rpc/serve.ts';
-import { MembershipSecret } from '../../shared/rpc/membership-secret.ts';
-import { STORE_RIGHTS } from '../../shared/wire/store-rights.ts';
+import { Scheduler } from '#shared/base/scheduler.ts';
+import { realClock } from '#shared/process/clock.ts';
+import { serve } from '#shared/rpc/serve.ts';
+import type { RunningServer, ServeOptions } from '#shared/rpc/serve.ts';
+import { MembershipSecret } from '#shared/rpc/membership-secret.ts';
+import { STORE_RIGHTS } from '#shared/wire/store-rights.ts';
 import { silentLog } from './silent-log.ts';
 import { servedStore, StoreLog } from './store-log.ts';
 

@@ -1,4 +1,4 @@
-import type { Clock } from '../../shared/base/clock.ts';
+import type { Clock } from '#shared/base/clock.ts';
 
 /** A clock that moves only when the test calls `advance`, which runs the timers that become due, in order. */
 export class ManualClock implements Clock {

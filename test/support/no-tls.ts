@@ -1,4 +1,4 @@
-import { SPIFFE_IDS } from '../../shared/rpc/tls/identity.ts';
+import { SPIFFE_IDS } from '#shared/rpc/tls/identity.ts';
 
 /** The settings of a role without TLS. */
 export const NO_TLS = {

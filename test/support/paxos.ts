@@ -3,14 +3,14 @@
  */
 import { rewritesFor } from '../../services/acceptor/compaction.ts';
 import { JournalSpace, type SpaceLimits } from '../../services/acceptor/space.ts';
-import { Batch } from '../../shared/base/batch.ts';
+import { Batch } from '#shared/base/batch.ts';
 import {
   Acceptor,
   type AcceptorEffect,
   type AcceptorEvent,
   type AcceptorOptions,
-} from '../../shared/paxos/acceptor/acceptor.ts';
-import { CLASSIC, FAST, type Ballot, type Owner } from '../../shared/paxos/ballot.ts';
+} from '#shared/paxos/acceptor/acceptor.ts';
+import { CLASSIC, FAST, type Ballot, type Owner } from '#shared/paxos/ballot.ts';
 import type {
   Accept,
   Accepted,
@@ -22,7 +22,7 @@ import type {
   ToAcceptor,
   VoteRange,
   Votes,
-} from '../../shared/paxos/messages.ts';
+} from '#shared/paxos/messages.ts';
 
 export const LOG = 'orders';
 

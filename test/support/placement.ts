@@ -1,5 +1,5 @@
 import { Placement } from '../../services/learner/placement.ts';
-import { DEFAULT_GROUP } from '../../shared/membership/groups.ts';
+import { DEFAULT_GROUP } from '#shared/membership/groups.ts';
 import { silentLog } from './silent-log.ts';
 
 /** The placement of a learner in a cluster without groups, for tests that have no whole learner. */

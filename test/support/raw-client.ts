@@ -1,7 +1,7 @@
 /** An HTTP/2 client that sends raw frames, including invalid ones that no library would send. */
 import { connect } from 'node:net';
 import type { Socket } from 'node:net';
-import { FLAG, FRAME, PREFACE } from '../../shared/rpc/server/frames.ts';
+import { FLAG, FRAME, PREFACE } from '#shared/rpc/server/frames.ts';
 import { until } from './until.ts';
 
 export interface Received {

@@ -1,8 +1,8 @@
 /**
  * Helpers that retry a call until it ends with the member's own error, rather than with a timeout on a busy machine.
  */
-import type { SynodError } from '../../shared/base/errors.ts';
-import { messageOf } from '../../shared/base/errors.ts';
+import type { SynodError } from '#shared/base/errors.ts';
+import { messageOf } from '#shared/base/errors.ts';
 
 /**
  * Matches generic timeouts, raised by the client or by the server's wrapper around handlers. They do not give the

@@ -1,7 +1,7 @@
 /** Listens to one kind of a replica's events. */
-import type { Command } from '../../shared/machine/entry.ts';
-import type { Replica } from '../../shared/replica/replica.ts';
-import type { ReplicaEvent } from '../../shared/replica/types.ts';
+import type { Command } from '#shared/machine/entry.ts';
+import type { Replica } from '#shared/replica/replica.ts';
+import type { ReplicaEvent } from '#shared/replica/types.ts';
 
 export function onEvent<K extends ReplicaEvent['kind']>(
   store: Replica,

@@ -1,4 +1,4 @@
-import type { Log } from '../../shared/base/log.ts';
+import type { Log } from '#shared/base/log.ts';
 
 const nothing = (): void => undefined;
 

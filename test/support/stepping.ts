@@ -1,4 +1,4 @@
-import { Scheduler } from '../../shared/base/scheduler.ts';
+import { Scheduler } from '#shared/base/scheduler.ts';
 
 /**
  * Creates a scheduler that defers all work and runs one step per tick. It appends its ticks to `ticks`, for the test to

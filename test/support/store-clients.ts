@@ -1,11 +1,11 @@
 /** Writers and readers at the learners of a store, which record what was acknowledged and when, and check that record at the end. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { errorReader } from '../../shared/client/errors.ts';
-import { securedBy } from '../../shared/client/tls.ts';
-import type { TlsFiles } from '../../shared/client/tls.ts';
-import { connect } from '../../shared/rpc/connection.ts';
-import type { KeyValue } from '../../shared/wire/gen-store/etcd/kv.ts';
-import { PutRequest, RangeRequest } from '../../shared/wire/gen-store/etcd/rpc.ts';
+import { errorReader } from '#shared/client/errors.ts';
+import { securedBy } from '#shared/client/tls.ts';
+import type { TlsFiles } from '#shared/client/tls.ts';
+import { connect } from '#shared/rpc/connection.ts';
+import type { KeyValue } from '#shared/wire/gen-store/etcd/kv.ts';
+import { PutRequest, RangeRequest } from '#shared/wire/gen-store/etcd/rpc.ts';
 import { ask } from '../chaos/store/calls.ts';
 import { check } from '../linear/check.ts';
 import type { Model, Recorded } from '../linear/check.ts';

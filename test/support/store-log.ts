@@ -2,11 +2,11 @@
  * An in-memory log of a store that several learners apply. There is no consensus: every proposal is chosen, after an
  * optional delay. Each learner uses the real store and the real queue of waiting reads.
  */
-import type { Outcome } from '../../shared/kv/apply.ts';
-import type { CommandResult } from '../../shared/replica/types.ts';
+import type { Outcome } from '#shared/kv/apply.ts';
+import type { CommandResult } from '#shared/replica/types.ts';
 import type { FollowedLogs } from '../../services/learner/followed-logs.ts';
-import { Batch } from '../../shared/base/batch.ts';
-import { encodeEntry } from '../../shared/machine/entry.ts';
+import { Batch } from '#shared/base/batch.ts';
+import { encodeEntry } from '#shared/machine/entry.ts';
 import type { Result } from '../../services/learner/replicated-log.ts';
 import { Waiting } from '../../services/learner/waiting.ts';
 import { StoreNode } from '../../services/learner/etcd/node.ts';
@@ -14,13 +14,13 @@ import { nodeCryptography } from '../../services/learner/etcd/grpc/cryptography.
 import { Secrets } from '../../services/learner/etcd/secrets.ts';
 import { ServedStore } from '../../services/learner/etcd/served-store.ts';
 import type { Identity, ServedPorts, StoreSettings } from '../../services/learner/etcd/served-store.ts';
-import { Budget } from '../../shared/base/budget.ts';
-import { Scheduler } from '../../shared/base/scheduler.ts';
-import { DEFAULT_TIMING } from '../../shared/base/timing.ts';
-import { CLASSIC } from '../../shared/paxos/ballot.ts';
-import type { Clock } from '../../shared/base/clock.ts';
-import type { Replica } from '../../shared/replica/replica.ts';
-import { storeLog } from '../../shared/kv/log.ts';
+import { Budget } from '#shared/base/budget.ts';
+import { Scheduler } from '#shared/base/scheduler.ts';
+import { DEFAULT_TIMING } from '#shared/base/timing.ts';
+import { CLASSIC } from '#shared/paxos/ballot.ts';
+import type { Clock } from '#shared/base/clock.ts';
+import type { Replica } from '#shared/replica/replica.ts';
+import { storeLog } from '#shared/kv/log.ts';
 import { MemoryDisk, openMemoryReplica } from '../../services/local/embedded/memory-replica.ts';
 import { followedLogs } from './followed.ts';
 import { silentLog } from './silent-log.ts';

@@ -1,25 +1,25 @@
 /** A store without a log, for unit tests: commands are applied directly to rows in memory. */
-import { BTree } from '../../shared/base/btree.ts';
-import { textOfBytes } from '../../shared/base/bytes.ts';
-import { compareKeys } from '../../shared/kv/bounds.ts';
-import { compareBytes } from '../../shared/base/batch.ts';
-import { Answer, LongAnswer } from '../../shared/kv/answer.ts';
-import type { Fields } from '../../shared/kv/answer.ts';
-import { applyCommand } from '../../shared/kv/apply.ts';
-import type { Outcome, Result } from '../../shared/kv/apply.ts';
-import { decodeCommand, encodeCommand, encodeRequest } from '../../shared/kv/command.ts';
-import type { Change, Command, CommandHead, Request } from '../../shared/kv/command.ts';
-import { isSwept } from '../../shared/kv/compaction.ts';
-import { Refusal } from '../../shared/kv/errors.ts';
-import type { Head } from '../../shared/kv/head.ts';
-import { Reader } from '../../shared/kv/reader.ts';
-import { kindIn } from '../../shared/kv/rows.ts';
-import type { StoreRows } from '../../shared/kv/rows.ts';
-import { StoreState } from '../../shared/kv/state.ts';
-import { atOnce } from '../../shared/kv/steps.ts';
-import type { Steps } from '../../shared/kv/steps.ts';
-import type { Row, WritableRows } from '../../shared/machine/state-machine.ts';
-import type { KeyValue } from '../../shared/wire/gen-store/etcd/kv.ts';
+import { BTree } from '#shared/base/btree.ts';
+import { textOfBytes } from '#shared/base/bytes.ts';
+import { compareKeys } from '#shared/kv/bounds.ts';
+import { compareBytes } from '#shared/base/batch.ts';
+import { Answer, LongAnswer } from '#shared/kv/answer.ts';
+import type { Fields } from '#shared/kv/answer.ts';
+import { applyCommand } from '#shared/kv/apply.ts';
+import type { Outcome, Result } from '#shared/kv/apply.ts';
+import { decodeCommand, encodeCommand, encodeRequest } from '#shared/kv/command.ts';
+import type { Change, Command, CommandHead, Request } from '#shared/kv/command.ts';
+import { isSwept } from '#shared/kv/compaction.ts';
+import { Refusal } from '#shared/kv/errors.ts';
+import type { Head } from '#shared/kv/head.ts';
+import { Reader } from '#shared/kv/reader.ts';
+import { kindIn } from '#shared/kv/rows.ts';
+import type { StoreRows } from '#shared/kv/rows.ts';
+import { StoreState } from '#shared/kv/state.ts';
+import { atOnce } from '#shared/kv/steps.ts';
+import type { Steps } from '#shared/kv/steps.ts';
+import type { Row, WritableRows } from '#shared/machine/state-machine.ts';
+import type { KeyValue } from '#shared/wire/gen-store/etcd/kv.ts';
 import {
   DeleteRangeRequest,
   DeleteRangeResponse,
@@ -29,8 +29,8 @@ import {
   RangeResponse,
   TxnRequest,
   TxnResponse,
-} from '../../shared/wire/gen-store/etcd/rpc.ts';
-import { Request as WireRequest } from '../../shared/wire/gen-store/synod/store/v2/command.ts';
+} from '#shared/wire/gen-store/etcd/rpc.ts';
+import { Request as WireRequest } from '#shared/wire/gen-store/synod/store/v2/command.ts';
 
 export const utf8 = (text: string): Uint8Array => new TextEncoder().encode(text);
 export const text = (bytes: Uint8Array): string => Buffer.from(bytes).toString();

@@ -1,7 +1,7 @@
 /** The contract tests that every backup target must pass, and helpers for comparing file contents. */
 import { createHash, randomBytes } from 'node:crypto';
 import { expect, test } from '@jest/globals';
-import type { Target } from '../../shared/backup/target.ts';
+import type { Target } from '#shared/backup/target.ts';
 
 export async function bytesOf(content: AsyncIterable<Uint8Array>): Promise<Buffer> {
   return Buffer.concat(await Array.fromAsync(content));

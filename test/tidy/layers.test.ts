@@ -151,6 +151,7 @@ test('package.json declares every package that is imported', () => {
 describe('planted faults are found', () => {
   test.each([
     ['an arrow that points up', 'shared/base/a.ts', `import { b } from '../paxos/b.ts';`],
+    ['the same through the alias', 'shared/base/a.ts', `import { b } from '#shared/paxos/b.ts';`],
     ['a type that points up', 'shared/paxos/a.ts', `import type { B } from '../wire/b.ts';`],
     ['a type named in place', 'shared/paxos/a.ts', `export type B = import('../wire/b.ts').B;`],
     ['an export of what is above', 'shared/wire/a.ts', `export * from '../process/b.ts';`],

@@ -4,27 +4,27 @@
  * by line, and what the shipped traces tell of it as well, for a chart.
  */
 import { TextChart } from '../../services/cli/trace/chart.ts';
-import { Rows, lanesOf } from '../../shared/ops/trace/rows.ts';
-import { Batch } from '../../shared/base/batch.ts';
-import { TraceMerger } from '../../shared/client/trace.ts';
-import type { Traced } from '../../shared/client/trace.ts';
-import { decodeEntry, encodeEntry } from '../../shared/machine/entry.ts';
-import { Acceptor, type AcceptorEvent } from '../../shared/paxos/acceptor/acceptor.ts';
-import { formatBallot, type Owner } from '../../shared/paxos/ballot.ts';
-import { Learner } from '../../shared/paxos/learner.ts';
-import type { LearnerEvent } from '../../shared/paxos/learner-events.ts';
-import type { AcceptorRecord, VoteRange } from '../../shared/paxos/messages.ts';
-import { Proposer, type ProposerEvent } from '../../shared/paxos/proposer/proposer.ts';
-import type { Admission, ProposerEffect } from '../../shared/paxos/proposer/context.ts';
-import type { Machine } from '../../shared/base/step.ts';
-import { majority } from '../../shared/paxos/quorum/quorum.ts';
+import { Rows, lanesOf } from '#shared/ops/trace/rows.ts';
+import { Batch } from '#shared/base/batch.ts';
+import { TraceMerger } from '#shared/client/trace.ts';
+import type { Traced } from '#shared/client/trace.ts';
+import { decodeEntry, encodeEntry } from '#shared/machine/entry.ts';
+import { Acceptor, type AcceptorEvent } from '#shared/paxos/acceptor/acceptor.ts';
+import { formatBallot, type Owner } from '#shared/paxos/ballot.ts';
+import { Learner } from '#shared/paxos/learner.ts';
+import type { LearnerEvent } from '#shared/paxos/learner-events.ts';
+import type { AcceptorRecord, VoteRange } from '#shared/paxos/messages.ts';
+import { Proposer, type ProposerEvent } from '#shared/paxos/proposer/proposer.ts';
+import type { Admission, ProposerEffect } from '#shared/paxos/proposer/context.ts';
+import type { Machine } from '#shared/base/step.ts';
+import { majority } from '#shared/paxos/quorum/quorum.ts';
 import { AcceptorTrace } from '../../services/acceptor/trace.ts';
 import { LearnerTrace } from '../../services/learner/trace.ts';
 import { ProposerTrace } from '../../services/proposer/trace.ts';
-import { traced } from '../../shared/trace/role-trace.ts';
-import { Tracer } from '../../shared/trace/tracer.ts';
-import type { TraceQueue } from '../../shared/trace/tracer.ts';
-import type { TraceMember } from '../../shared/wire/codec/trace.ts';
+import { traced } from '#shared/trace/role-trace.ts';
+import { Tracer } from '#shared/trace/tracer.ts';
+import type { TraceQueue } from '#shared/trace/tracer.ts';
+import type { TraceMember } from '#shared/wire/codec/trace.ts';
 
 const TICK_MS = 25;
 const NO_OP = new TextEncoder().encode('no-op');

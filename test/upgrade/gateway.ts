@@ -4,7 +4,7 @@
  */
 import type { Cluster } from '../../services/local/cluster.ts';
 import { portOf } from '../../services/local/layout.ts';
-import { PORT_STEP } from '../../shared/machine/stores.ts';
+import { PORT_STEP } from '#shared/machine/stores.ts';
 import { eventually } from '../support/cluster.ts';
 
 export const base64 = (text: string): string => Buffer.from(text).toString('base64');

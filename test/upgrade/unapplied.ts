@@ -3,15 +3,15 @@
  */
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { dumpJournal } from '../../shared/journal/index.ts';
-import { decodeEntry } from '../../shared/machine/entry.ts';
-import { isStoreLog } from '../../shared/machine/stores.ts';
-import { formatBallot } from '../../shared/paxos/ballot.ts';
-import { readDirectoryDisk } from '../../shared/process/disk.ts';
-import { readReplica } from '../../shared/replica/lmdb/open.ts';
-import { UNSCANNED } from '../../shared/replica/lmdb/scannable.ts';
-import { decodeRecord } from '../../shared/wire/codec/record.ts';
-import { Command } from '../../shared/wire/gen-store/synod/store/upgrade/v1/command.ts';
+import { dumpJournal } from '#shared/journal/index.ts';
+import { decodeEntry } from '#shared/machine/entry.ts';
+import { isStoreLog } from '#shared/machine/stores.ts';
+import { formatBallot } from '#shared/paxos/ballot.ts';
+import { readDirectoryDisk } from '#shared/process/disk.ts';
+import { readReplica } from '#shared/replica/lmdb/open.ts';
+import { UNSCANNED } from '#shared/replica/lmdb/scannable.ts';
+import { decodeRecord } from '#shared/wire/codec/record.ts';
+import { Command } from '#shared/wire/gen-store/synod/store/upgrade/v1/command.ts';
 
 export interface Unapplied {
   /** The distinct versions of those commands, in ascending order. */

@@ -1,6 +1,6 @@
 /** Generates a Prometheus configuration that scrapes a cluster on this machine. */
 import { stringify } from 'yaml';
-import type { TlsFiles } from '../../../shared/client/index.ts';
+import type { TlsFiles } from '#shared/client/index.ts';
 
 export interface PrometheusConfig {
   /** The label `synod_cluster` of every series. */

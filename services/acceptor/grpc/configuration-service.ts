@@ -1,13 +1,13 @@
 /** Implements the gRPC ConfigurationService, which reads and changes the set of acceptors (R17). */
-import { shortened, SynodError } from '../../../shared/base/errors.ts';
+import { shortened, SynodError } from '#shared/base/errors.ts';
 import type { Configurations } from '../reconfiguration/configurations.ts';
-import type { Newcomer } from '../../../shared/reconfiguration/plan.ts';
-import { isFast } from '../../../shared/paxos/ballot.ts';
-import { idsOf } from '../../../shared/membership/configuration.ts';
-import type { Configuration } from '../../../shared/membership/configuration.ts';
-import { service } from '../../../shared/rpc/methods.ts';
-import type { ServedService } from '../../../shared/rpc/methods.ts';
-import { QUORUM_MAX, readConfiguration, writeConfiguration } from '../../../shared/wire/codec/configuration.ts';
+import type { Newcomer } from '#shared/reconfiguration/plan.ts';
+import { isFast } from '#shared/paxos/ballot.ts';
+import { idsOf } from '#shared/membership/configuration.ts';
+import type { Configuration } from '#shared/membership/configuration.ts';
+import { service } from '#shared/rpc/methods.ts';
+import type { ServedService } from '#shared/rpc/methods.ts';
+import { QUORUM_MAX, readConfiguration, writeConfiguration } from '#shared/wire/codec/configuration.ts';
 import {
   hexOf,
   INCARNATION_BYTES,
@@ -16,9 +16,9 @@ import {
   readBallot,
   readText,
   TEXT_MAX,
-} from '../../../shared/wire/codec/fields.ts';
-import { ANY_ROLE, checkHeader, readClientHeader, readHeader } from '../../../shared/wire/codec/header.ts';
-import { writeMembers } from '../../../shared/wire/codec/members.ts';
+} from '#shared/wire/codec/fields.ts';
+import { ANY_ROLE, checkHeader, readClientHeader, readHeader } from '#shared/wire/codec/header.ts';
+import { writeMembers } from '#shared/wire/codec/members.ts';
 import {
   readExchange,
   readSuccessor,
@@ -28,13 +28,13 @@ import {
   writeListed,
   writeRegister,
   writeStanding,
-} from '../../../shared/wire/codec/succession.ts';
-import { withSharedAnswers } from '../../../shared/wire/encoded.ts';
-import type { Header as WireHeader } from '../../../shared/wire/gen/synod/v1/common.ts';
-import { ConfigurationServiceService } from '../../../shared/wire/gen/synod/v1/configuration_service.ts';
-import type * as wire from '../../../shared/wire/gen/synod/v1/configuration_service.ts';
-import { served } from '../../../shared/wire/raw.ts';
-import type { Call } from '../../../shared/wire/calls.ts';
+} from '#shared/wire/codec/succession.ts';
+import { withSharedAnswers } from '#shared/wire/encoded.ts';
+import type { Header as WireHeader } from '#shared/wire/gen/synod/v1/common.ts';
+import { ConfigurationServiceService } from '#shared/wire/gen/synod/v1/configuration_service.ts';
+import type * as wire from '#shared/wire/gen/synod/v1/configuration_service.ts';
+import { served } from '#shared/wire/raw.ts';
+import type { Call } from '#shared/wire/calls.ts';
 import type { MemberChanges } from './member-changes.ts';
 
 const METHODS = served({ ...ConfigurationServiceService, get: withSharedAnswers(ConfigurationServiceService.get) });

@@ -4,16 +4,16 @@
  * data directory, would lock out the real acceptor. A start is therefore recorded only if it also answers at the
  * acceptor's address in `--acceptors`.
  */
-import { messageOf } from '../../../shared/base/errors.ts';
-import type { Named } from '../../../shared/reconfiguration/peer.ts';
-import { sameStart } from '../../../shared/membership/introduction.ts';
-import type { Introduction } from '../../../shared/membership/introduction.ts';
-import { within } from '../../../shared/process/clock.ts';
-import type { Member, MemberPorts } from '../../../shared/host/member.ts';
-import { CALL_MS } from '../../../shared/reconfiguration/peer.ts';
-import { headerIn, writeHeader } from '../../../shared/wire/codec/header.ts';
-import { readIntroduction } from '../../../shared/wire/codec/introduction.ts';
-import { AcceptorServiceService } from '../../../shared/wire/gen/synod/v1/acceptor_service.ts';
+import { messageOf } from '#shared/base/errors.ts';
+import type { Named } from '#shared/reconfiguration/peer.ts';
+import { sameStart } from '#shared/membership/introduction.ts';
+import type { Introduction } from '#shared/membership/introduction.ts';
+import { within } from '#shared/process/clock.ts';
+import type { Member, MemberPorts } from '#shared/host/member.ts';
+import { CALL_MS } from '#shared/reconfiguration/peer.ts';
+import { headerIn, writeHeader } from '#shared/wire/codec/header.ts';
+import { readIntroduction } from '#shared/wire/codec/introduction.ts';
+import { AcceptorServiceService } from '#shared/wire/gen/synod/v1/acceptor_service.ts';
 
 interface Listed {
   /** The introduction in the last Status response from this acceptor's address. */

@@ -3,12 +3,12 @@
  * acceptor has for that id. The duplicate cannot always detect this itself, because it may not reach that address, or
  * may be configured with its own. No calls are made until such a conflict occurs.
  */
-import { messageOf } from '../../../shared/base/errors.ts';
-import type { Owner } from '../../../shared/paxos/ballot.ts';
-import { Member } from '../../../shared/host/member.ts';
-import type { MemberPorts } from '../../../shared/host/member.ts';
-import { CALL_MS } from '../../../shared/reconfiguration/peer.ts';
-import { readHeader } from '../../../shared/wire/codec/header.ts';
+import { messageOf } from '#shared/base/errors.ts';
+import type { Owner } from '#shared/paxos/ballot.ts';
+import { Member } from '#shared/host/member.ts';
+import type { MemberPorts } from '#shared/host/member.ts';
+import { CALL_MS } from '#shared/reconfiguration/peer.ts';
+import { readHeader } from '#shared/wire/codec/header.ts';
 
 export class ListedProposers {
   readonly #findAddress: (proposer: number) => string | undefined;

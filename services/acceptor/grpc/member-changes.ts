@@ -2,13 +2,13 @@
  * Handlers for the calls that change the list of members (R18), and for Excuse, with which an acceptor consults the
  * others before it removes a learner.
  */
-import { SynodError } from '../../../shared/base/errors.ts';
-import { findMember, isSameMember } from '../../../shared/membership/member-list.ts';
-import type { MembersChange } from '../../../shared/membership/member-list.ts';
-import { CALL_MS } from '../../../shared/reconfiguration/peer.ts';
-import { bytesOf, hexOf, ID_BYTES, member, NOTHING, refuse } from '../../../shared/wire/codec/fields.ts';
-import { writeHeader } from '../../../shared/wire/codec/header.ts';
-import type { Header } from '../../../shared/wire/codec/header.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import { findMember, isSameMember } from '#shared/membership/member-list.ts';
+import type { MembersChange } from '#shared/membership/member-list.ts';
+import { CALL_MS } from '#shared/reconfiguration/peer.ts';
+import { bytesOf, hexOf, ID_BYTES, member, NOTHING, refuse } from '#shared/wire/codec/fields.ts';
+import { writeHeader } from '#shared/wire/codec/header.ts';
+import type { Header } from '#shared/wire/codec/header.ts';
 import {
   readListedMembers,
   readMemberNames,
@@ -16,19 +16,16 @@ import {
   readPlacements,
   readZone,
   writeMembers,
-} from '../../../shared/wire/codec/members.ts';
-import { AcceptorServiceService } from '../../../shared/wire/gen/synod/v1/acceptor_service.ts';
+} from '#shared/wire/codec/members.ts';
+import { AcceptorServiceService } from '#shared/wire/gen/synod/v1/acceptor_service.ts';
 import type {
   ExcuseRequest,
   ExcuseResponse,
   ForgetRequest,
   ForgetResponse,
-} from '../../../shared/wire/gen/synod/v1/acceptor_service.ts';
-import type {
-  ChangeMembersRequest,
-  ChangeMembersResponse,
-} from '../../../shared/wire/gen/synod/v1/configuration_service.ts';
-import type { Needed as WireNeeded } from '../../../shared/wire/gen/synod/v1/members.ts';
+} from '#shared/wire/gen/synod/v1/acceptor_service.ts';
+import type { ChangeMembersRequest, ChangeMembersResponse } from '#shared/wire/gen/synod/v1/configuration_service.ts';
+import type { Needed as WireNeeded } from '#shared/wire/gen/synod/v1/members.ts';
 import type { Followers } from '../followers.ts';
 import { changeMembers, excuse } from '../members/removal.ts';
 import type { MembersChanged, Needed } from '../members/removal.ts';

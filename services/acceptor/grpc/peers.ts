@@ -1,13 +1,13 @@
 /** A pool of gRPC connections to the other acceptors, in any configuration. */
-import type { Named, Peer } from '../../../shared/reconfiguration/peer.ts';
-import { CALL_MS } from '../../../shared/reconfiguration/peer.ts';
-import type { Method } from '../../../shared/rpc/methods.ts';
-import { FOR_VALUES } from '../../../shared/rpc/tuning.ts';
-import { Member } from '../../../shared/host/member.ts';
-import type { MemberPorts } from '../../../shared/host/member.ts';
-import { bytesOf, INCARNATION_BYTES, writeBallot } from '../../../shared/wire/codec/fields.ts';
-import { headerIn, writeHeader } from '../../../shared/wire/codec/header.ts';
-import { readIntroduceResponse, writeIntroduction } from '../../../shared/wire/codec/introduction.ts';
+import type { Named, Peer } from '#shared/reconfiguration/peer.ts';
+import { CALL_MS } from '#shared/reconfiguration/peer.ts';
+import type { Method } from '#shared/rpc/methods.ts';
+import { FOR_VALUES } from '#shared/rpc/tuning.ts';
+import { Member } from '#shared/host/member.ts';
+import type { MemberPorts } from '#shared/host/member.ts';
+import { bytesOf, INCARNATION_BYTES, writeBallot } from '#shared/wire/codec/fields.ts';
+import { headerIn, writeHeader } from '#shared/wire/codec/header.ts';
+import { readIntroduceResponse, writeIntroduction } from '#shared/wire/codec/introduction.ts';
 import {
   readExchanged,
   readHandedOver,
@@ -15,9 +15,9 @@ import {
   readRegister,
   writeExchange,
   writeSuccessor,
-} from '../../../shared/wire/codec/succession.ts';
-import { AcceptorServiceService } from '../../../shared/wire/gen/synod/v1/acceptor_service.ts';
-import { ConfigurationServiceService as Service } from '../../../shared/wire/gen/synod/v1/configuration_service.ts';
+} from '#shared/wire/codec/succession.ts';
+import { AcceptorServiceService } from '#shared/wire/gen/synod/v1/acceptor_service.ts';
+import { ConfigurationServiceService as Service } from '#shared/wire/gen/synod/v1/configuration_service.ts';
 
 /** A connection that has not been used for this many milliseconds is closed. */
 const UNUSED_MS = 120_000;

@@ -1,5 +1,5 @@
 /** What a process needs to run the acceptor, alone or in `synod node`. */
-import type { RoleProgram } from '../../../shared/host/main.ts';
+import type { RoleProgram } from '#shared/host/main.ts';
 import { openData, startAcceptor } from './start.ts';
 import { acceptorSettings } from '../config.ts';
 

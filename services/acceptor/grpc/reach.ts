@@ -1,15 +1,15 @@
 /** Asks the proposers and learners over gRPC which acceptors they can reach, before an automatic reconfiguration. */
-import { messageOf } from '../../../shared/base/errors.ts';
+import { messageOf } from '#shared/base/errors.ts';
 import type { Succession } from '../reconfiguration/changes.ts';
 import { findObjections, type Witness } from '../reconfiguration/objections.ts';
-import { Member } from '../../../shared/host/member.ts';
-import type { MemberPorts } from '../../../shared/host/member.ts';
-import { isHeard, ON_WIRE } from '../../../shared/ops/member.ts';
-import type { MemberResponse } from '../../../shared/ops/member.ts';
-import { writeMember } from '../../../shared/wire/codec/configuration.ts';
-import { writeHeader } from '../../../shared/wire/codec/header.ts';
-import { LearnerServiceService } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
-import { ProposerServiceService } from '../../../shared/wire/gen/synod/v1/proposer_service.ts';
+import { Member } from '#shared/host/member.ts';
+import type { MemberPorts } from '#shared/host/member.ts';
+import { isHeard, ON_WIRE } from '#shared/ops/member.ts';
+import type { MemberResponse } from '#shared/ops/member.ts';
+import { writeMember } from '#shared/wire/codec/configuration.ts';
+import { writeHeader } from '#shared/wire/codec/header.ts';
+import { LearnerServiceService } from '#shared/wire/gen/synod/v1/learner_service.ts';
+import { ProposerServiceService } from '#shared/wire/gen/synod/v1/proposer_service.ts';
 
 /**
  * Timeout of a call to a proposer or learner, in milliseconds. That member waits half as long for the acceptor that it

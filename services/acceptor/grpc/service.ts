@@ -1,33 +1,28 @@
 /** Implements the gRPC AcceptorService. */
-import { assert } from '../../../shared/base/assert.ts';
-import { SynodError } from '../../../shared/base/errors.ts';
+import { assert } from '#shared/base/assert.ts';
+import { SynodError } from '#shared/base/errors.ts';
 import type { CallAnswer } from '../calls.ts';
 import type { Core } from '../core.ts';
 import type { Configurations } from '../reconfiguration/configurations.ts';
 import { initialise } from '../reconfiguration/founding.ts';
-import type { Named } from '../../../shared/reconfiguration/peer.ts';
-import type { Owner } from '../../../shared/paxos/ballot.ts';
-import type { Accept, Prepare } from '../../../shared/paxos/messages.ts';
-import { service } from '../../../shared/rpc/methods.ts';
-import type { Handlers, ServedService } from '../../../shared/rpc/methods.ts';
-import { SortedNames } from '../../../shared/base/sorted-names.ts';
-import {
-  readAccept,
-  readPrepare,
-  writeAcceptResponse,
-  writePrepareResponse,
-} from '../../../shared/wire/codec/acceptor.ts';
-import { bytesOf, ID_BYTES, logName, need, writeOrNone } from '../../../shared/wire/codec/fields.ts';
-import { ANY_ROLE, checkHeader, readClientHeader, readHeader } from '../../../shared/wire/codec/header.ts';
-import type { Expected, Header } from '../../../shared/wire/codec/header.ts';
+import type { Named } from '#shared/reconfiguration/peer.ts';
+import type { Owner } from '#shared/paxos/ballot.ts';
+import type { Accept, Prepare } from '#shared/paxos/messages.ts';
+import { service } from '#shared/rpc/methods.ts';
+import type { Handlers, ServedService } from '#shared/rpc/methods.ts';
+import { SortedNames } from '#shared/base/sorted-names.ts';
+import { readAccept, readPrepare, writeAcceptResponse, writePrepareResponse } from '#shared/wire/codec/acceptor.ts';
+import { bytesOf, ID_BYTES, logName, need, writeOrNone } from '#shared/wire/codec/fields.ts';
+import { ANY_ROLE, checkHeader, readClientHeader, readHeader } from '#shared/wire/codec/header.ts';
+import type { Expected, Header } from '#shared/wire/codec/header.ts';
 import {
   readDisks,
   readIntroduction,
   writeIntroduceResponse,
   writeIntroduction,
-} from '../../../shared/wire/codec/introduction.ts';
-import { withSharedAnswers } from '../../../shared/wire/encoded.ts';
-import { AcceptorServiceService } from '../../../shared/wire/gen/synod/v1/acceptor_service.ts';
+} from '#shared/wire/codec/introduction.ts';
+import { withSharedAnswers } from '#shared/wire/encoded.ts';
+import { AcceptorServiceService } from '#shared/wire/gen/synod/v1/acceptor_service.ts';
 import type {
   AcceptorServiceStatusResponse,
   AcceptRequest,
@@ -38,9 +33,9 @@ import type {
   PrepareResponse,
   TipRequest,
   TipResponse,
-} from '../../../shared/wire/gen/synod/v1/acceptor_service.ts';
-import type { Header as WireHeader } from '../../../shared/wire/gen/synod/v1/common.ts';
-import { raw, served } from '../../../shared/wire/raw.ts';
+} from '#shared/wire/gen/synod/v1/acceptor_service.ts';
+import type { Header as WireHeader } from '#shared/wire/gen/synod/v1/common.ts';
+import { raw, served } from '#shared/wire/raw.ts';
 import type { Followers } from '../followers.ts';
 import type { ListedAcceptors } from './listed-acceptors.ts';
 import type { MemberChanges } from './member-changes.ts';
@@ -49,8 +44,8 @@ import { checkOwner, ownerOf } from '../sessions.ts';
 import type { StreamPorts } from '../member-stream.ts';
 import type { Sessions } from '../sessions.ts';
 import { logsResponse } from './status.ts';
-import type { Call } from '../../../shared/wire/calls.ts';
-import { memo } from '../../../shared/process/memo.ts';
+import type { Call } from '#shared/wire/calls.ts';
+import { memo } from '#shared/process/memo.ts';
 
 const BOTH_WAYS = { requestStream: true, responseStream: true } as const;
 const DEFINITION = {

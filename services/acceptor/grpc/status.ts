@@ -1,27 +1,27 @@
 /** Builds the responses of the Status and Logs calls, and of `/status.json`. */
-import type { AcceptorLogStatus } from '../../../shared/paxos/acceptor/acceptor.ts';
-import type { LogRecord } from '../../../shared/paxos/acceptor/log.ts';
-import { findSoleZone, ruleOfLog } from '../../../shared/paxos/acceptor/holders.ts';
-import { listedIds } from '../../../shared/membership/member-list.ts';
+import type { AcceptorLogStatus } from '#shared/paxos/acceptor/acceptor.ts';
+import type { LogRecord } from '#shared/paxos/acceptor/log.ts';
+import { findSoleZone, ruleOfLog } from '#shared/paxos/acceptor/holders.ts';
+import { listedIds } from '#shared/membership/member-list.ts';
 import type { Core } from '../core.ts';
 import type { Configurations } from '../reconfiguration/configurations.ts';
-import type { Refusal } from '../../../shared/membership/refusals.ts';
-import type { Host } from '../../../shared/host/host.ts';
-import { SortedNames } from '../../../shared/base/sorted-names.ts';
-import { RESERVED_LOG_PREFIX } from '../../../shared/base/limits.ts';
-import { CHECKPOINT_SPACING } from '../../../shared/replica/digest.ts';
-import { LOG_STATES } from '../../../shared/wire/codec/acceptor.ts';
-import { bytesOf, ID_BYTES, writeBallot, writeOrNone } from '../../../shared/wire/codec/fields.ts';
-import { writeHeader } from '../../../shared/wire/codec/header.ts';
-import { writeIntroduction } from '../../../shared/wire/codec/introduction.ts';
-import { writeMembers } from '../../../shared/wire/codec/members.ts';
-import type { AcceptorLog, JournalStatus } from '../../../shared/wire/gen/synod/v1/acceptor.ts';
+import type { Refusal } from '#shared/membership/refusals.ts';
+import type { Host } from '#shared/host/host.ts';
+import { SortedNames } from '#shared/base/sorted-names.ts';
+import { RESERVED_LOG_PREFIX } from '#shared/base/limits.ts';
+import { CHECKPOINT_SPACING } from '#shared/replica/digest.ts';
+import { LOG_STATES } from '#shared/wire/codec/acceptor.ts';
+import { bytesOf, ID_BYTES, writeBallot, writeOrNone } from '#shared/wire/codec/fields.ts';
+import { writeHeader } from '#shared/wire/codec/header.ts';
+import { writeIntroduction } from '#shared/wire/codec/introduction.ts';
+import { writeMembers } from '#shared/wire/codec/members.ts';
+import type { AcceptorLog, JournalStatus } from '#shared/wire/gen/synod/v1/acceptor.ts';
 import type {
   AcceptorServiceLogsRequest,
   AcceptorServiceLogsResponse,
   AcceptorServiceStatusResponse,
-} from '../../../shared/wire/gen/synod/v1/acceptor_service.ts';
-import type { Link, Queue } from '../../../shared/wire/gen/synod/v1/common.ts';
+} from '#shared/wire/gen/synod/v1/acceptor_service.ts';
+import type { Link, Queue } from '#shared/wire/gen/synod/v1/common.ts';
 import type { FollowerStatus } from '../followers.ts';
 import { countCopies, judgeZones } from '../members/survival.ts';
 

@@ -1,6 +1,6 @@
 /** Wraps a disk to measure how long the syncs of the journal's active segments take. */
-import type { Clock } from '../../../shared/base/clock.ts';
-import type { Disk, DiskFile, OpenMode } from '../../../shared/base/disk.ts';
+import type { Clock } from '#shared/base/clock.ts';
+import type { Disk, DiskFile, OpenMode } from '#shared/base/disk.ts';
 
 export interface TimedDisk extends Disk {
   /** Age of the oldest pending sync, in milliseconds; 0 if none is pending. */

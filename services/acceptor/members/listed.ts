@@ -2,12 +2,12 @@
  * One acceptor's view of the list of members (R18). The list decides who may connect, which learners a start waits for,
  * and whose stored copies allow trimming.
  */
-import { SynodError } from '../../../shared/base/errors.ts';
-import { applyChange, findMember, isSameMember } from '../../../shared/membership/member-list.ts';
-import type { ClusterMembers, ListedMember, MemberName } from '../../../shared/membership/member-list.ts';
-import { makeHolderRule } from '../../../shared/membership/zones.ts';
-import type { Voters } from '../../../shared/membership/zones.ts';
-import type { HolderRule } from '../../../shared/paxos/acceptor/holders.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import { applyChange, findMember, isSameMember } from '#shared/membership/member-list.ts';
+import type { ClusterMembers, ListedMember, MemberName } from '#shared/membership/member-list.ts';
+import { makeHolderRule } from '#shared/membership/zones.ts';
+import type { Voters } from '#shared/membership/zones.ts';
+import type { HolderRule } from '#shared/paxos/acceptor/holders.ts';
 
 /** The members that `--proposers` or `--learners` names: either fixed addresses, or the current DNS result. */
 export interface NamedMembers {

@@ -2,14 +2,14 @@
  * Keeps the list of members in line with the settings, DNS, and the zones and groups that members report (R18). This
  * creates a cluster's first list, and lets scaling on Kubernetes work without an operator's command.
  */
-import { messageOf } from '../../../shared/base/errors.ts';
-import type { Log } from '../../../shared/base/log.ts';
-import { holdBothQuorums, idsOf } from '../../../shared/membership/configuration.ts';
-import type { Configuration } from '../../../shared/membership/configuration.ts';
-import { DEFAULT_GROUP } from '../../../shared/membership/groups.ts';
-import { applyChange, findMember, hasSameContents, isSameMember } from '../../../shared/membership/member-list.ts';
-import type { ClusterMembers, MemberName } from '../../../shared/membership/member-list.ts';
-import type { Standing } from '../../../shared/wire/codec/succession.ts';
+import { messageOf } from '#shared/base/errors.ts';
+import type { Log } from '#shared/base/log.ts';
+import { holdBothQuorums, idsOf } from '#shared/membership/configuration.ts';
+import type { Configuration } from '#shared/membership/configuration.ts';
+import { DEFAULT_GROUP } from '#shared/membership/groups.ts';
+import { applyChange, findMember, hasSameContents, isSameMember } from '#shared/membership/member-list.ts';
+import type { ClusterMembers, MemberName } from '#shared/membership/member-list.ts';
+import type { Standing } from '#shared/wire/codec/succession.ts';
 import type { Core } from '../core.ts';
 import type { Followers } from '../followers.ts';
 import type { Changes } from '../reconfiguration/changes.ts';

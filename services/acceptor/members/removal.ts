@@ -3,11 +3,11 @@
  * so every acceptor is asked before a learner is removed. That request also unblocks a restarted acceptor that is
  * waiting for the learner (R5), which works even without a quorum.
  */
-import { messageOf, SynodError } from '../../../shared/base/errors.ts';
-import type { ConfigurationMember } from '../../../shared/membership/configuration.ts';
-import { applyChange, listedIds, listGroups } from '../../../shared/membership/member-list.ts';
-import type { ClusterMembers, MembersChange } from '../../../shared/membership/member-list.ts';
-import { CALL_MS, gather } from '../../../shared/reconfiguration/peer.ts';
+import { messageOf, SynodError } from '#shared/base/errors.ts';
+import type { ConfigurationMember } from '#shared/membership/configuration.ts';
+import { applyChange, listedIds, listGroups } from '#shared/membership/member-list.ts';
+import type { ClusterMembers, MembersChange } from '#shared/membership/member-list.ts';
+import { CALL_MS, gather } from '#shared/reconfiguration/peer.ts';
 import type { Followers } from '../followers.ts';
 import type { Configurations } from '../reconfiguration/configurations.ts';
 import { findShortfall, listLost } from './shortfall.ts';

@@ -1,7 +1,7 @@
 /** Works out which trimmed values the remaining learners would lack if others were removed from the list. */
-import { countMissing, counts, findSoleZone, ruleOfLog } from '../../../shared/paxos/acceptor/holders.ts';
-import type { HolderRule } from '../../../shared/paxos/acceptor/holders.ts';
-import type { AcceptorState } from '../../../shared/paxos/acceptor/state.ts';
+import { countMissing, counts, findSoleZone, ruleOfLog } from '#shared/paxos/acceptor/holders.ts';
+import type { HolderRule } from '#shared/paxos/acceptor/holders.ts';
+import type { AcceptorState } from '#shared/paxos/acceptor/state.ts';
 
 const LOST_LINES_MAX = 1_000;
 

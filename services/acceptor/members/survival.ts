@@ -2,11 +2,11 @@
  * One acceptor's view of the cluster's current fault tolerance: how many learners store the trimmed values, and which
  * zones could fail.
  */
-import { findZoneRisk, listZones } from '../../../shared/membership/zones.ts';
-import type { ZoneRisk } from '../../../shared/membership/zones.ts';
-import { countMissing, counts, ruleOfLog } from '../../../shared/paxos/acceptor/holders.ts';
-import type { HolderRule } from '../../../shared/paxos/acceptor/holders.ts';
-import type { AcceptorState } from '../../../shared/paxos/acceptor/state.ts';
+import { findZoneRisk, listZones } from '#shared/membership/zones.ts';
+import type { ZoneRisk } from '#shared/membership/zones.ts';
+import { countMissing, counts, ruleOfLog } from '#shared/paxos/acceptor/holders.ts';
+import type { HolderRule } from '#shared/paxos/acceptor/holders.ts';
+import type { AcceptorState } from '#shared/paxos/acceptor/state.ts';
 import type { Configurations } from '../reconfiguration/configurations.ts';
 
 /**

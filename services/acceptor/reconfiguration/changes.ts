@@ -3,9 +3,9 @@
  * `shared/membership/successor.ts`. It does so on an operator's request, to finish a change that another acceptor
  * began, or to replace a member whose disk is lost.
  */
-import { messageOf, SynodError } from '../../../shared/base/errors.ts';
-import { ballotIn, CLASSIC, sameBallot } from '../../../shared/paxos/ballot.ts';
-import type { Ballot } from '../../../shared/paxos/ballot.ts';
+import { messageOf, SynodError } from '#shared/base/errors.ts';
+import { ballotIn, CLASSIC, sameBallot } from '#shared/paxos/ballot.ts';
+import type { Ballot } from '#shared/paxos/ballot.ts';
 import {
   hasBothQuorums,
   isNamed,
@@ -13,21 +13,21 @@ import {
   positionIn,
   quorumOf,
   successorOf,
-} from '../../../shared/membership/configuration.ts';
-import type { Configuration, ConfigurationMember } from '../../../shared/membership/configuration.ts';
-import { changeText } from '../../../shared/membership/differences.ts';
-import { hasSameContents } from '../../../shared/membership/member-list.ts';
-import type { ClusterMembers } from '../../../shared/membership/member-list.ts';
-import { WAY_OUT } from '../../../shared/membership/refusals.ts';
-import { highestVote, isConfiguration } from '../../../shared/membership/successor.ts';
-import type { Register, Successor } from '../../../shared/membership/successor.ts';
-import type { Clock, Random } from '../../../shared/base/clock.ts';
-import type { Log } from '../../../shared/base/log.ts';
-import type { Contacts, Own } from '../../../shared/reconfiguration/contacts.ts';
-import { gather, setOf } from '../../../shared/reconfiguration/peer.ts';
-import { sleep } from '../../../shared/base/retry.ts';
-import { plan } from '../../../shared/reconfiguration/plan.ts';
-import type { RequestedChange } from '../../../shared/reconfiguration/plan.ts';
+} from '#shared/membership/configuration.ts';
+import type { Configuration, ConfigurationMember } from '#shared/membership/configuration.ts';
+import { changeText } from '#shared/membership/differences.ts';
+import { hasSameContents } from '#shared/membership/member-list.ts';
+import type { ClusterMembers } from '#shared/membership/member-list.ts';
+import { WAY_OUT } from '#shared/membership/refusals.ts';
+import { highestVote, isConfiguration } from '#shared/membership/successor.ts';
+import type { Register, Successor } from '#shared/membership/successor.ts';
+import type { Clock, Random } from '#shared/base/clock.ts';
+import type { Log } from '#shared/base/log.ts';
+import type { Contacts, Own } from '#shared/reconfiguration/contacts.ts';
+import { gather, setOf } from '#shared/reconfiguration/peer.ts';
+import { sleep } from '#shared/base/retry.ts';
+import { plan } from '#shared/reconfiguration/plan.ts';
+import type { RequestedChange } from '#shared/reconfiguration/plan.ts';
 
 export interface ChangesOptions {
   /** 16 hex digits, new for each process start, that keep this start's ballots distinct from earlier ones (R2). */

@@ -5,22 +5,22 @@
  *   member of D ─ begins a journal for D ─▶ votes ─▶ copies log by log ─▶ complete ─▶ deletes C's journal
  *   standby     ─ an empty or removed disk: it tracks the changes, and waits until a configuration names it
  */
-import { SynodError } from '../../../shared/base/errors.ts';
-import { everyBeat } from '../../../shared/base/ticker.ts';
-import { idsOf, positionIn } from '../../../shared/membership/configuration.ts';
-import type { Configuration } from '../../../shared/membership/configuration.ts';
-import { changeText } from '../../../shared/membership/differences.ts';
-import type { Roster } from '../../../shared/membership/introduction.ts';
-import type { ClusterMembers } from '../../../shared/membership/member-list.ts';
-import { asStandby, explain, standbyRefusal } from '../../../shared/membership/refusals.ts';
-import type { Refusal } from '../../../shared/membership/refusals.ts';
-import type { Finding } from '../../../shared/membership/roster.ts';
-import { isConfiguration, withMembers, withNewer } from '../../../shared/membership/successor.ts';
-import type { Successor } from '../../../shared/membership/successor.ts';
-import type { Header } from '../../../shared/wire/codec/header.ts';
-import type { Standing } from '../../../shared/wire/codec/succession.ts';
-import { ACCEPTORS_MIN } from '../../../shared/paxos/quorum/quorum.ts';
-import { quorumSystem } from '../../../shared/paxos/quorum/setting.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import { everyBeat } from '#shared/base/ticker.ts';
+import { idsOf, positionIn } from '#shared/membership/configuration.ts';
+import type { Configuration } from '#shared/membership/configuration.ts';
+import { changeText } from '#shared/membership/differences.ts';
+import type { Roster } from '#shared/membership/introduction.ts';
+import type { ClusterMembers } from '#shared/membership/member-list.ts';
+import { asStandby, explain, standbyRefusal } from '#shared/membership/refusals.ts';
+import type { Refusal } from '#shared/membership/refusals.ts';
+import type { Finding } from '#shared/membership/roster.ts';
+import { isConfiguration, withMembers, withNewer } from '#shared/membership/successor.ts';
+import type { Successor } from '#shared/membership/successor.ts';
+import type { Header } from '#shared/wire/codec/header.ts';
+import type { Standing } from '#shared/wire/codec/succession.ts';
+import { ACCEPTORS_MIN } from '#shared/paxos/quorum/quorum.ts';
+import { quorumSystem } from '#shared/paxos/quorum/setting.ts';
 import { Core, TICK_MS } from '../core.ts';
 import type { CoreOptions, CorePorts } from '../core.ts';
 import { ListedMembers } from '../members/listed.ts';
@@ -29,8 +29,8 @@ import { Reconciler } from '../members/reconciler.ts';
 import type { ReconcilerPorts } from '../members/reconciler.ts';
 import { Changes } from './changes.ts';
 import type { ChangesOptions, ReachPorts } from './changes.ts';
-import { Contacts } from '../../../shared/reconfiguration/contacts.ts';
-import type { Own, Endpoint } from '../../../shared/reconfiguration/contacts.ts';
+import { Contacts } from '#shared/reconfiguration/contacts.ts';
+import type { Own, Endpoint } from '#shared/reconfiguration/contacts.ts';
 import { TransferSource } from './transfer-source.ts';
 import { StateTransfer } from './state-transfer.ts';
 import { foundedBy, type FirstSettings } from './founding.ts';
@@ -39,7 +39,7 @@ import { Journals } from './journals.ts';
 import { Overtaken } from './overtaken.ts';
 import { closeEpoch, startEpoch, streamsWhile, withRoster } from './epoch.ts';
 import type { DataDirectory, Opened, Epoch } from './epoch.ts';
-import type { Named, Peer } from '../../../shared/reconfiguration/peer.ts';
+import type { Named, Peer } from '#shared/reconfiguration/peer.ts';
 import { Sources } from './sources.ts';
 
 export interface ConfigurationsOptions extends ChangesOptions, Pick<CoreOptions, 'id' | 'limits'> {

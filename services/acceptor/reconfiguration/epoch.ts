@@ -3,14 +3,14 @@
  * configurations separate (R17). An acceptor has at most two: one for the newest configuration, and a closed one for
  * the previous.
  */
-import type { Acceptor } from '../../../shared/paxos/acceptor/acceptor.ts';
-import { rosterOf } from '../../../shared/membership/configuration.ts';
-import type { Configuration } from '../../../shared/membership/configuration.ts';
-import type { RosterState } from '../../../shared/membership/introduction.ts';
-import type { ConfigurationState } from '../../../shared/membership/successor.ts';
-import type { Journal } from '../../../shared/journal/port.ts';
+import type { Acceptor } from '#shared/paxos/acceptor/acceptor.ts';
+import { rosterOf } from '#shared/membership/configuration.ts';
+import type { Configuration } from '#shared/membership/configuration.ts';
+import type { RosterState } from '#shared/membership/introduction.ts';
+import type { ConfigurationState } from '#shared/membership/successor.ts';
+import type { Journal } from '#shared/journal/port.ts';
 import type { Core, CorePorts } from '../core.ts';
-import type { Endpoint } from '../../../shared/reconfiguration/contacts.ts';
+import type { Endpoint } from '#shared/reconfiguration/contacts.ts';
 import type { JournalSpace } from '../space.ts';
 import type { TransferSource } from './transfer-source.ts';
 import type { StateTransfer } from './state-transfer.ts';

@@ -1,11 +1,11 @@
 /** The first configuration: the settings name its acceptors, and init binds them to their disks (R5). */
-import { SynodError } from '../../../shared/base/errors.ts';
-import { firstConfiguration, type Configuration } from '../../../shared/membership/configuration.ts';
-import type { Disks, Roster } from '../../../shared/membership/introduction.ts';
-import { explain, type Refusal } from '../../../shared/membership/refusals.ts';
-import { ACCEPTORS_MIN } from '../../../shared/paxos/quorum/quorum.ts';
-import type { Own } from '../../../shared/reconfiguration/contacts.ts';
-import type { Initialised } from '../../../shared/reconfiguration/init.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import { firstConfiguration, type Configuration } from '#shared/membership/configuration.ts';
+import type { Disks, Roster } from '#shared/membership/introduction.ts';
+import { explain, type Refusal } from '#shared/membership/refusals.ts';
+import { ACCEPTORS_MIN } from '#shared/paxos/quorum/quorum.ts';
+import type { Own } from '#shared/reconfiguration/contacts.ts';
+import type { Initialised } from '#shared/reconfiguration/init.ts';
 import type { Core } from '../core.ts';
 
 export interface FirstSettings {

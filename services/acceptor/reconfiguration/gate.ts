@@ -2,11 +2,11 @@
  * R17: a member of a new configuration must copy ("inherit") a log before it promises, votes or answers a read in it.
  * This gate holds the requests for each log until then.
  */
-import { allLogsMax } from '../../../shared/base/limits.ts';
-import type { AcceptorEvent } from '../../../shared/paxos/acceptor/acceptor.ts';
-import { valueBytesOf, type JoinedLearner } from '../../../shared/paxos/acceptor/types.ts';
+import { allLogsMax } from '#shared/base/limits.ts';
+import type { AcceptorEvent } from '#shared/paxos/acceptor/acceptor.ts';
+import { valueBytesOf, type JoinedLearner } from '#shared/paxos/acceptor/types.ts';
 import type { Core, Gate } from '../core.ts';
-import { PROBE } from '../../../shared/paxos/messages.ts';
+import { PROBE } from '#shared/paxos/messages.ts';
 
 /** Estimated memory overhead of one waiting event, in bytes. */
 const EVENT_BYTES = 512;

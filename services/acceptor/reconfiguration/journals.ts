@@ -2,14 +2,14 @@
  * Maintains the stored configuration state, and creates and deletes the journal of each configuration (R17). Changes to
  * the data directory run one at a time.
  */
-import { messageOf, SynodError } from '../../../shared/base/errors.ts';
-import type { ConfigurationState } from '../../../shared/membership/successor.ts';
-import type { Clock } from '../../../shared/base/clock.ts';
-import { isShortage } from '../../../shared/base/disk.ts';
-import { Shortage } from '../../../shared/base/shortage.ts';
-import type { Log } from '../../../shared/base/log.ts';
+import { messageOf, SynodError } from '#shared/base/errors.ts';
+import type { ConfigurationState } from '#shared/membership/successor.ts';
+import type { Clock } from '#shared/base/clock.ts';
+import { isShortage } from '#shared/base/disk.ts';
+import { Shortage } from '#shared/base/shortage.ts';
+import type { Log } from '#shared/base/log.ts';
 import type { DataDirectory, Opened } from './epoch.ts';
-import { sleep } from '../../../shared/base/retry.ts';
+import { sleep } from '#shared/base/retry.ts';
 
 export interface JournalsPorts {
   readonly clock: Clock;

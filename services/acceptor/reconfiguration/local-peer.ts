@@ -1,17 +1,17 @@
 /**
  * The server side of the calls between acceptors (R17). An acceptor also calls it directly when it addresses itself.
  */
-import type { Clock } from '../../../shared/base/clock.ts';
-import { SynodError } from '../../../shared/base/errors.ts';
-import { sleep } from '../../../shared/base/retry.ts';
-import type { Configuration } from '../../../shared/membership/configuration.ts';
-import type { Introduction, IntroductionAnswer } from '../../../shared/membership/introduction.ts';
-import type { Refusal } from '../../../shared/membership/refusals.ts';
-import { grant, isConfiguration, withMembers } from '../../../shared/membership/successor.ts';
-import type { Decree, Register, Successor } from '../../../shared/membership/successor.ts';
-import type { Ballot } from '../../../shared/paxos/ballot.ts';
-import type { Contacts, Own } from '../../../shared/reconfiguration/contacts.ts';
-import { CALL_MS, type Named, type Peer } from '../../../shared/reconfiguration/peer.ts';
+import type { Clock } from '#shared/base/clock.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import { sleep } from '#shared/base/retry.ts';
+import type { Configuration } from '#shared/membership/configuration.ts';
+import type { Introduction, IntroductionAnswer } from '#shared/membership/introduction.ts';
+import type { Refusal } from '#shared/membership/refusals.ts';
+import { grant, isConfiguration, withMembers } from '#shared/membership/successor.ts';
+import type { Decree, Register, Successor } from '#shared/membership/successor.ts';
+import type { Ballot } from '#shared/paxos/ballot.ts';
+import type { Contacts, Own } from '#shared/reconfiguration/contacts.ts';
+import { CALL_MS, type Named, type Peer } from '#shared/reconfiguration/peer.ts';
 import type {
   Exchange,
   Exchanged,
@@ -20,7 +20,7 @@ import type {
   Listing,
   Standing,
   Wanted,
-} from '../../../shared/wire/codec/succession.ts';
+} from '#shared/wire/codec/succession.ts';
 import { unavailable } from '../membership.ts';
 import type { Epoch } from './epoch.ts';
 import type { Journals } from './journals.ts';

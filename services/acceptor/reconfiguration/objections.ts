@@ -1,8 +1,8 @@
 /** Checks whether a change of acceptors would cut proposers or learners off from a quorum. */
-import { shortened } from '../../../shared/base/errors.ts';
-import { hasBothQuorums, newcomersOf, quorumOf } from '../../../shared/membership/configuration.ts';
-import type { Configuration, ConfigurationMember } from '../../../shared/membership/configuration.ts';
-import { setOf } from '../../../shared/reconfiguration/peer.ts';
+import { shortened } from '#shared/base/errors.ts';
+import { hasBothQuorums, newcomersOf, quorumOf } from '#shared/membership/configuration.ts';
+import type { Configuration, ConfigurationMember } from '#shared/membership/configuration.ts';
+import { setOf } from '#shared/reconfiguration/peer.ts';
 import type { Succession } from './changes.ts';
 
 /**

@@ -2,10 +2,10 @@
  * Pauses an acceptor while a learner reports a newer configuration that the acceptor does not know (R17). Without the
  * pause, disks restored to a state before a change could choose values in parallel with the current members.
  */
-import type { Refusal } from '../../../shared/membership/refusals.ts';
-import type { Clock } from '../../../shared/base/clock.ts';
-import type { Log } from '../../../shared/base/log.ts';
-import type { Named } from '../../../shared/reconfiguration/peer.ts';
+import type { Refusal } from '#shared/membership/refusals.ts';
+import type { Clock } from '#shared/base/clock.ts';
+import type { Log } from '#shared/base/log.ts';
+import type { Named } from '#shared/reconfiguration/peer.ts';
 
 /** How long a learner's report stays valid, in milliseconds. The learner repeats it with each attempt to connect. */
 const REPORT_VALID_MS = 10_000;

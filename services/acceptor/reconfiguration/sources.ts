@@ -3,17 +3,17 @@
  * configuration, which must include a phase-1 and a phase-2 quorum, or a single member of the new configuration that
  * already has all logs (is "complete").
  */
-import { messageOf, SynodError } from '../../../shared/base/errors.ts';
-import { putHex, toHex } from '../../../shared/machine/bytes.ts';
-import { fromClosed, fromComplete } from '../../../shared/paxos/acceptor/inheritance.ts';
-import type { Window } from '../../../shared/paxos/acceptor/inheritance.ts';
-import { hasBothQuorums, quorumOf } from '../../../shared/membership/configuration.ts';
-import type { Configuration, ConfigurationMember } from '../../../shared/membership/configuration.ts';
-import type { Promised, RecordedLearner } from '../../../shared/paxos/messages.ts';
-import type { QuorumSystem } from '../../../shared/paxos/quorum/quorum.ts';
-import type { Source, Wanted } from '../../../shared/wire/codec/succession.ts';
-import { gather, setOf } from '../../../shared/reconfiguration/peer.ts';
-import type { Peer } from '../../../shared/reconfiguration/peer.ts';
+import { messageOf, SynodError } from '#shared/base/errors.ts';
+import { putHex, toHex } from '#shared/machine/bytes.ts';
+import { fromClosed, fromComplete } from '#shared/paxos/acceptor/inheritance.ts';
+import type { Window } from '#shared/paxos/acceptor/inheritance.ts';
+import { hasBothQuorums, quorumOf } from '#shared/membership/configuration.ts';
+import type { Configuration, ConfigurationMember } from '#shared/membership/configuration.ts';
+import type { Promised, RecordedLearner } from '#shared/paxos/messages.ts';
+import type { QuorumSystem } from '#shared/paxos/quorum/quorum.ts';
+import type { Source, Wanted } from '#shared/wire/codec/succession.ts';
+import { gather, setOf } from '#shared/reconfiguration/peer.ts';
+import type { Peer } from '#shared/reconfiguration/peer.ts';
 
 /** Used in place of an index for a source that is a complete member of the new configuration. */
 const COMPLETE = -1;

@@ -3,17 +3,17 @@
  * first, and the rest in the background, with pauses. Every step is idempotent: after a crash, a partly copied log
  * resumes after its last stored value.
  */
-import { messageOf, SynodError } from '../../../shared/base/errors.ts';
-import { sleep } from '../../../shared/base/retry.ts';
-import { wholeRecord } from '../../../shared/paxos/acceptor/inheritance.ts';
-import type { Window } from '../../../shared/paxos/acceptor/inheritance.ts';
-import type { AcceptorRecord } from '../../../shared/paxos/messages.ts';
-import { Backoff } from '../../../shared/base/backoff.ts';
-import type { Clock, Random } from '../../../shared/base/clock.ts';
-import type { Log } from '../../../shared/base/log.ts';
+import { messageOf, SynodError } from '#shared/base/errors.ts';
+import { sleep } from '#shared/base/retry.ts';
+import { wholeRecord } from '#shared/paxos/acceptor/inheritance.ts';
+import type { Window } from '#shared/paxos/acceptor/inheritance.ts';
+import type { AcceptorRecord } from '#shared/paxos/messages.ts';
+import { Backoff } from '#shared/base/backoff.ts';
+import type { Clock, Random } from '#shared/base/clock.ts';
+import type { Log } from '#shared/base/log.ts';
 import type { Core } from '../core.ts';
 import { TransferGate } from './gate.ts';
-import { CALL_MS } from '../../../shared/reconfiguration/peer.ts';
+import { CALL_MS } from '#shared/reconfiguration/peer.ts';
 import { unpackTombstones } from './sources.ts';
 import type { Broken, Sources } from './sources.ts';
 

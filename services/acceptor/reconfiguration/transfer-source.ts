@@ -1,10 +1,10 @@
 /** Serves the contents of one journal to the members of a new configuration that copy from it (R17). */
-import { assert } from '../../../shared/base/assert.ts';
-import { partitionPoint } from '../../../shared/base/search.ts';
-import type { Promised } from '../../../shared/paxos/messages.ts';
-import type { HandedOver, Listed, Listing, Source, Wanted } from '../../../shared/wire/codec/succession.ts';
+import { assert } from '#shared/base/assert.ts';
+import { partitionPoint } from '#shared/base/search.ts';
+import type { Promised } from '#shared/paxos/messages.ts';
+import type { HandedOver, Listed, Listing, Source, Wanted } from '#shared/wire/codec/succession.ts';
 import type { Core } from '../core.ts';
-import { CALL_MS } from '../../../shared/reconfiguration/peer.ts';
+import { CALL_MS } from '#shared/reconfiguration/peer.ts';
 
 /** Maximum number of log names or tombstones in one response. */
 const NAMES_MAX = 4_000;

@@ -2,11 +2,11 @@
  * `synodctl backup restore --dry-run`: finds the requested point in the backup and verifies the files needed to reach
  * it. An operator can run this before stopping anything for the real restore.
  */
-import { isoTime } from '../../../shared/backup/catalog.ts';
-import type { Catalog } from '../../../shared/backup/catalog.ts';
-import { rebuild } from '../../../shared/backup/restore.ts';
-import { logOfStore, wayTo } from '../../../shared/backup/store-at.ts';
-import type { StoreQuestion } from '../../../shared/backup/store-at.ts';
+import { isoTime } from '#shared/backup/catalog.ts';
+import type { Catalog } from '#shared/backup/catalog.ts';
+import { rebuild } from '#shared/backup/restore.ts';
+import { logOfStore, wayTo } from '#shared/backup/store-at.ts';
+import type { StoreQuestion } from '#shared/backup/store-at.ts';
 import { EXIT } from '../exit.ts';
 import { parsePlan } from '../restore/plan.ts';
 import type { RestoreFlags } from '../restore/flags.ts';

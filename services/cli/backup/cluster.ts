@@ -2,20 +2,20 @@
  * Creates the data of a new cluster from a backup. The backup is replayed into the new cluster's learner; the remaining
  * steps are those of `cluster restore`.
  */
-import { SynodError } from '../../../shared/base/errors.ts';
-import { isoTime } from '../../../shared/backup/catalog.ts';
-import type { Catalog } from '../../../shared/backup/catalog.ts';
-import { reachedRevisions } from '../../../shared/backup/reached.ts';
-import { rebuild } from '../../../shared/backup/restore.ts';
-import type { Rebuild } from '../../../shared/backup/restore.ts';
-import { logOfStore, wayTo } from '../../../shared/backup/store-at.ts';
-import type { StoreQuestion } from '../../../shared/backup/store-at.ts';
-import { storeNumber } from '../../../shared/kv/log.ts';
-import { RETENTION_LOG, STORES_LOG } from '../../../shared/machine/machines.ts';
-import { isStoreLog, lastStoreIn } from '../../../shared/machine/stores.ts';
-import type { Placement } from '../../../shared/membership/groups.ts';
-import { countText } from '../../../shared/ops/text.ts';
-import type { Replica } from '../../../shared/replica/replica.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import { isoTime } from '#shared/backup/catalog.ts';
+import type { Catalog } from '#shared/backup/catalog.ts';
+import { reachedRevisions } from '#shared/backup/reached.ts';
+import { rebuild } from '#shared/backup/restore.ts';
+import type { Rebuild } from '#shared/backup/restore.ts';
+import { logOfStore, wayTo } from '#shared/backup/store-at.ts';
+import type { StoreQuestion } from '#shared/backup/store-at.ts';
+import { storeNumber } from '#shared/kv/log.ts';
+import { RETENTION_LOG, STORES_LOG } from '#shared/machine/machines.ts';
+import { isStoreLog, lastStoreIn } from '#shared/machine/stores.ts';
+import type { Placement } from '#shared/membership/groups.ts';
+import { countText } from '#shared/ops/text.ts';
+import type { Replica } from '#shared/replica/replica.ts';
 import { next } from '../restore/run.ts';
 import { EXIT, nothingDone } from '../exit.ts';
 import { describePlaced, listStores, placeStores } from '../restore/stores.ts';

@@ -1,6 +1,6 @@
 /** `synodctl backup expect` and `backup forget`: record whether status and alerts should warn when no backup works. */
-import type { ClusterFacts } from '../../../shared/machine/cluster-facts.ts';
-import { encodeJson } from '../../../shared/machine/json.ts';
+import type { ClusterFacts } from '#shared/machine/cluster-facts.ts';
+import { encodeJson } from '#shared/machine/json.ts';
 import { executeBytes } from '../commands/machine.ts';
 import { OK } from '../context.ts';
 import type { Context } from '../context.ts';

@@ -3,7 +3,7 @@ import { NEW_CLUSTER_FLAGS, parseLearnerId } from '../restore/flags.ts';
 import { syntax, CLUSTER_FLAGS } from '../flags.ts';
 import type { FlagsOf } from '../flags.ts';
 import { wholeNumber, pointInTime, repeated } from '../parse.ts';
-import { readName } from '../../../shared/ops/text.ts';
+import { readName } from '#shared/ops/text.ts';
 
 export const BACKUP_KEY_FLAG = syntax().option('--key-file <file>', 'the key with which the backup is encrypted');
 

@@ -1,16 +1,16 @@
 /** The code of `synodctl backup list`, `verify` and `restore`, which `commands/backup.ts` declares. */
-import { isoTime, readCatalog, spansOf } from '../../../shared/backup/catalog.ts';
-import type { Catalog } from '../../../shared/backup/catalog.ts';
-import type { Work } from '../../../shared/backup/restore.ts';
-import { readBases } from '../../../shared/backup/route.ts';
-import type { Point } from '../../../shared/backup/route.ts';
-import { openTarget } from '../../../shared/backup/target.ts';
-import { verify } from '../../../shared/backup/verify.ts';
-import { loadMachines } from '../../../shared/host/own-machines.ts';
-import { storeNumber } from '../../../shared/kv/log.ts';
-import { RETENTION_LOG, STORES_LOG } from '../../../shared/machine/machines.ts';
-import { bytesText, countText, showLine } from '../../../shared/ops/text.ts';
-import { UsageError } from '../../../shared/base/usage.ts';
+import { isoTime, readCatalog, spansOf } from '#shared/backup/catalog.ts';
+import type { Catalog } from '#shared/backup/catalog.ts';
+import type { Work } from '#shared/backup/restore.ts';
+import { readBases } from '#shared/backup/route.ts';
+import type { Point } from '#shared/backup/route.ts';
+import { openTarget } from '#shared/backup/target.ts';
+import { verify } from '#shared/backup/verify.ts';
+import { loadMachines } from '#shared/host/own-machines.ts';
+import { storeNumber } from '#shared/kv/log.ts';
+import { RETENTION_LOG, STORES_LOG } from '#shared/machine/machines.ts';
+import { bytesText, countText, showLine } from '#shared/ops/text.ts';
+import { UsageError } from '#shared/base/usage.ts';
 import { checkRestore } from './check.ts';
 import { restoreAsCluster } from './cluster.ts';
 import { restoreAsStore } from './store.ts';

@@ -2,16 +2,16 @@
  * `synodctl acceptor replace|add|remove`, `quorum set` and `configuration history`. R17: the acceptors and the quorum
  * system change only by agreeing on a new configuration.
  */
-import { SynodError, messageOf } from '../../../shared/base/errors.ts';
-import type { Newcomer } from '../../../shared/reconfiguration/plan.ts';
-import type { Configuration } from '../../../shared/membership/configuration.ts';
-import { isQuorumSetting, QUORUM_FORMS } from '../../../shared/paxos/quorum/setting.ts';
-import { parseHostPort } from '../../../shared/process/config/values.ts';
-import { localClusters } from '../../../shared/client/local-clusters.ts';
-import { changeText } from '../../../shared/membership/differences.ts';
-import { acceptorsOf, withLocalAddresses } from '../../../shared/ops/configuration/operator.ts';
-import type { Acceptors, OnProgress, Plan, RequestedChange } from '../../../shared/ops/configuration/acceptors.ts';
-import { examinePlan } from '../../../shared/ops/configuration/examine.ts';
+import { SynodError, messageOf } from '#shared/base/errors.ts';
+import type { Newcomer } from '#shared/reconfiguration/plan.ts';
+import type { Configuration } from '#shared/membership/configuration.ts';
+import { isQuorumSetting, QUORUM_FORMS } from '#shared/paxos/quorum/setting.ts';
+import { parseHostPort } from '#shared/process/config/values.ts';
+import { localClusters } from '#shared/client/local-clusters.ts';
+import { changeText } from '#shared/membership/differences.ts';
+import { acceptorsOf, withLocalAddresses } from '#shared/ops/configuration/operator.ts';
+import type { Acceptors, OnProgress, Plan, RequestedChange } from '#shared/ops/configuration/acceptors.ts';
+import { examinePlan } from '#shared/ops/configuration/examine.ts';
 import {
   agreeingText,
   doneLines,
@@ -24,15 +24,15 @@ import {
   risksOf,
   warningsOf,
   formatChangeTime,
-} from '../../../shared/ops/configuration/words.ts';
+} from '#shared/ops/configuration/words.ts';
 import { OK } from '../context.ts';
 import type { Context } from '../context.ts';
 import { EXIT, PartialError } from '../exit.ts';
-import { UsageError } from '../../../shared/base/usage.ts';
+import { UsageError } from '#shared/base/usage.ts';
 import { requireYes } from '../io.ts';
-import { showLine } from '../../../shared/ops/text.ts';
+import { showLine } from '#shared/ops/text.ts';
 import { InvalidArgumentError } from '@commander-js/extra-typings';
-import { START } from '../../../shared/client/local-ports.ts';
+import { START } from '#shared/client/local-ports.ts';
 import { clusterCommand, group } from '../declare.ts';
 import { syntax } from '../flags.ts';
 import type { FlagsOf } from '../flags.ts';

@@ -1,13 +1,13 @@
 /** `synodctl counter`: named counters, kept by a state machine on the learners. */
-import { messageOf } from '../../../shared/base/errors.ts';
-import { COUNTERS } from '../../../shared/client/counter.ts';
-import type { CounterCommand, CounterList, CounterQuestion, CounterResult } from '../../../shared/machine/counters.ts';
-import { decodeJson, encodeJson } from '../../../shared/machine/json.ts';
+import { messageOf } from '#shared/base/errors.ts';
+import { COUNTERS } from '#shared/client/counter.ts';
+import type { CounterCommand, CounterList, CounterQuestion, CounterResult } from '#shared/machine/counters.ts';
+import { decodeJson, encodeJson } from '#shared/machine/json.ts';
 import { OK } from '../context.ts';
 import type { Context } from '../context.ts';
 import { EXIT, PartialError } from '../exit.ts';
-import { UsageError } from '../../../shared/base/usage.ts';
-import { countText, showName } from '../../../shared/ops/text.ts';
+import { UsageError } from '#shared/base/usage.ts';
+import { countText, showName } from '#shared/ops/text.ts';
 import { askBytes, executeBytes } from './machine.ts';
 import { clusterCommand, group } from '../declare.ts';
 import { syntax } from '../flags.ts';

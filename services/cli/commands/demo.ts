@@ -1,13 +1,13 @@
 /** `synodctl demo …`: shows Paxos on a running cluster, and explains what its members do. */
-import { sleep } from '../../../shared/base/retry.ts';
-import { memberName } from '../../../shared/client/trace.ts';
-import { realClock } from '../../../shared/process/clock.ts';
-import { checkCluster, DEMOS, playDemo } from '../../../shared/ops/demo/demos.ts';
-import { DemoError } from '../../../shared/ops/demo/stage.ts';
-import type { Kill, Stage } from '../../../shared/ops/demo/stage.ts';
-import { withPresentAcceptors } from '../../../shared/ops/gather.ts';
-import { showName } from '../../../shared/ops/text.ts';
-import { UsageError } from '../../../shared/base/usage.ts';
+import { sleep } from '#shared/base/retry.ts';
+import { memberName } from '#shared/client/trace.ts';
+import { realClock } from '#shared/process/clock.ts';
+import { checkCluster, DEMOS, playDemo } from '#shared/ops/demo/demos.ts';
+import { DemoError } from '#shared/ops/demo/stage.ts';
+import type { Kill, Stage } from '#shared/ops/demo/stage.ts';
+import { withPresentAcceptors } from '#shared/ops/gather.ts';
+import { showName } from '#shared/ops/text.ts';
+import { UsageError } from '#shared/base/usage.ts';
 import { OK } from '../context.ts';
 import type { Context } from '../context.ts';
 import { TerminalNarrator } from '../demo/narrator.ts';

@@ -1,13 +1,13 @@
 /** Asks all proposers for their records of proposals. */
-import { messageOf } from '../../../shared/base/errors.ts';
-import { HISTORY_LIMIT_MAX } from '../../../shared/wire/codec/history.ts';
-import type { ProposalRecord } from '../../../shared/wire/gen/synod/v1/history.ts';
-import { ProposerServiceService } from '../../../shared/wire/gen/synod/v1/proposer_service.ts';
-import type { HistoryRequest, HistoryResponse } from '../../../shared/wire/gen/synod/v1/proposer_service.ts';
-import { ask } from '../../../shared/ops/reach.ts';
+import { messageOf } from '#shared/base/errors.ts';
+import { HISTORY_LIMIT_MAX } from '#shared/wire/codec/history.ts';
+import type { ProposalRecord } from '#shared/wire/gen/synod/v1/history.ts';
+import { ProposerServiceService } from '#shared/wire/gen/synod/v1/proposer_service.ts';
+import type { HistoryRequest, HistoryResponse } from '#shared/wire/gen/synod/v1/proposer_service.ts';
+import { ask } from '#shared/ops/reach.ts';
 import type { Context } from '../context.ts';
-import type { Place } from '../../../shared/ops/endpoints.ts';
-import { ageText } from '../../../shared/ops/text.ts';
+import type { Place } from '#shared/ops/endpoints.ts';
+import { ageText } from '#shared/ops/text.ts';
 
 /** The answer of one proposer, or why there is none. */
 export interface ProposerAnswer {

@@ -2,28 +2,28 @@
  * `synodctl history --id` explains what happened to one proposal, from the answers of all proposers, learners and
  * acceptors.
  */
-import { messageOf } from '../../../shared/base/errors.ts';
-import { clientHeader } from '../../../shared/client/client.ts';
-import { readEntry } from '../../../shared/client/entries.ts';
-import { ClientError } from '../../../shared/client/index.ts';
-import { formatProposalId } from '../../../shared/client/proposal-id.ts';
-import type { Entry } from '../../../shared/client/index.ts';
-import type { ProposalIdPrefix } from '../../../shared/client/proposal-id.ts';
-import { formatBallot } from '../../../shared/paxos/ballot.ts';
-import { LearnerServiceService } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
-import type { ReadResponse } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
+import { messageOf } from '#shared/base/errors.ts';
+import { clientHeader } from '#shared/client/client.ts';
+import { readEntry } from '#shared/client/entries.ts';
+import { ClientError } from '#shared/client/index.ts';
+import { formatProposalId } from '#shared/client/proposal-id.ts';
+import type { Entry } from '#shared/client/index.ts';
+import type { ProposalIdPrefix } from '#shared/client/proposal-id.ts';
+import { formatBallot } from '#shared/paxos/ballot.ts';
+import { LearnerServiceService } from '#shared/wire/gen/synod/v1/learner_service.ts';
+import type { ReadResponse } from '#shared/wire/gen/synod/v1/learner_service.ts';
 import { OK } from '../context.ts';
-import { ask } from '../../../shared/ops/reach.ts';
+import { ask } from '#shared/ops/reach.ts';
 import type { Context } from '../context.ts';
-import type { Place } from '../../../shared/ops/endpoints.ts';
-import { showLine, showName, timeText, countText } from '../../../shared/ops/text.ts';
-import { gather } from '../../../shared/ops/gather.ts';
-import { ballotText } from '../../../shared/ops/log-rows.ts';
+import type { Place } from '#shared/ops/endpoints.ts';
+import { showLine, showName, timeText, countText } from '#shared/ops/text.ts';
+import { gather } from '#shared/ops/gather.ts';
+import { ballotText } from '#shared/ops/log-rows.ts';
 import { describeRecords } from './history-ask.ts';
 import type { ProposerAnswer } from './history-ask.ts';
 import { historyJson } from './history-rows.ts';
 import type { HistoryRow } from './history-rows.ts';
-import type { Sending } from '../../../shared/ops/history.ts';
+import type { Sending } from '#shared/ops/history.ts';
 
 /** The maximum number of slots to scan at a learner, which has no index by proposal id. */
 const SEARCHED_MAX = 100_000;

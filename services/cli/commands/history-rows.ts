@@ -2,15 +2,15 @@
  * Joins the records of each proposal into one row. A proposal has a record at every proposer that a client sent it to,
  * and at the leader to which it was forwarded.
  */
-import { formatProposalId } from '../../../shared/client/proposal-id.ts';
-import { PROTOCOLS } from '../../../shared/wire/codec/client.ts';
-import type { Protocol } from '../../../shared/wire/codec/client.ts';
-import type { ProposalEnd } from '../../../shared/wire/codec/history.ts';
-import type { ProposalRecord } from '../../../shared/wire/gen/synod/v1/history.ts';
-import { EntryKind } from '../../../shared/wire/gen/synod/v1/values.ts';
-import { sendingOf } from '../../../shared/ops/history.ts';
-import type { Sending } from '../../../shared/ops/history.ts';
-import { showName, timeText } from '../../../shared/ops/text.ts';
+import { formatProposalId } from '#shared/client/proposal-id.ts';
+import { PROTOCOLS } from '#shared/wire/codec/client.ts';
+import type { Protocol } from '#shared/wire/codec/client.ts';
+import type { ProposalEnd } from '#shared/wire/codec/history.ts';
+import type { ProposalRecord } from '#shared/wire/gen/synod/v1/history.ts';
+import { EntryKind } from '#shared/wire/gen/synod/v1/values.ts';
+import { sendingOf } from '#shared/ops/history.ts';
+import type { Sending } from '#shared/ops/history.ts';
+import { showName, timeText } from '#shared/ops/text.ts';
 import type { Row, Tone } from '../sheet.ts';
 
 /** Returns the protocol that the client requested. The log's leader may have handled the proposal regardless. */

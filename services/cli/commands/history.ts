@@ -2,22 +2,22 @@
  * `synodctl history` lists how recent proposals ended, from the proposers' records. With `--id`, it shows all that is
  * known about one proposal.
  */
-import { clientHeader } from '../../../shared/client/client.ts';
-import { formatProposalId, parseProposalId } from '../../../shared/client/proposal-id.ts';
-import type { ProposalIdPrefix } from '../../../shared/client/proposal-id.ts';
-import type { Protocol } from '../../../shared/wire/codec/client.ts';
-import { logName } from '../../../shared/wire/codec/fields.ts';
-import { PROPOSAL_ENDS } from '../../../shared/wire/codec/history.ts';
-import type { ProposalCount } from '../../../shared/wire/gen/synod/v1/history.ts';
-import type { HistoryRequest } from '../../../shared/wire/gen/synod/v1/proposer_service.ts';
+import { clientHeader } from '#shared/client/client.ts';
+import { formatProposalId, parseProposalId } from '#shared/client/proposal-id.ts';
+import type { ProposalIdPrefix } from '#shared/client/proposal-id.ts';
+import type { Protocol } from '#shared/wire/codec/client.ts';
+import { logName } from '#shared/wire/codec/fields.ts';
+import { PROPOSAL_ENDS } from '#shared/wire/codec/history.ts';
+import type { ProposalCount } from '#shared/wire/gen/synod/v1/history.ts';
+import type { HistoryRequest } from '#shared/wire/gen/synod/v1/proposer_service.ts';
 import { OK } from '../context.ts';
 import type { Context } from '../context.ts';
-import { UsageError } from '../../../shared/base/usage.ts';
+import { UsageError } from '#shared/base/usage.ts';
 import { Sheet } from '../sheet.ts';
-import { ROLES } from '../../../shared/ops/endpoints.ts';
-import { withOwnIds } from '../../../shared/ops/gather.ts';
-import { refusalOf } from '../../../shared/ops/history.ts';
-import { showLine, readName } from '../../../shared/ops/text.ts';
+import { ROLES } from '#shared/ops/endpoints.ts';
+import { withOwnIds } from '#shared/ops/gather.ts';
+import { refusalOf } from '#shared/ops/history.ts';
+import { showLine, readName } from '#shared/ops/text.ts';
 import { askAll, describeRecords } from './history-ask.ts';
 import type { ProposerAnswer } from './history-ask.ts';
 import { explain } from './history-explain.ts';

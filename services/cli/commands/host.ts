@@ -1,24 +1,18 @@
 /** `synodctl host add|replace|remove|list`: changes all roles of a machine at once. */
-import { SynodError } from '../../../shared/base/errors.ts';
-import { isSameMember } from '../../../shared/membership/member-list.ts';
-import type { Seen } from '../../../shared/ops/configuration/acceptors.ts';
-import { isLastChange } from '../../../shared/ops/configuration/progress.ts';
-import { diagnose } from '../../../shared/ops/diagnosis/diagnose.ts';
-import { revokedMembers } from '../../../shared/ops/directory/founding.ts';
-import {
-  groupByHost,
-  parseGroup,
-  parseHosts,
-  placeMembers,
-  requireSameGroup,
-} from '../../../shared/ops/directory/hosts.ts';
-import type { NamedHost } from '../../../shared/ops/directory/hosts.ts';
-import type { Member } from '../../../shared/ops/directory/record.ts';
-import { gather } from '../../../shared/ops/gather.ts';
-import { isReady } from '../../../shared/ops/member.ts';
-import { table } from '../../../shared/ops/table.ts';
-import { showLine } from '../../../shared/ops/text.ts';
-import { UsageError } from '../../../shared/base/usage.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import { isSameMember } from '#shared/membership/member-list.ts';
+import type { Seen } from '#shared/ops/configuration/acceptors.ts';
+import { isLastChange } from '#shared/ops/configuration/progress.ts';
+import { diagnose } from '#shared/ops/diagnosis/diagnose.ts';
+import { revokedMembers } from '#shared/ops/directory/founding.ts';
+import { groupByHost, parseGroup, parseHosts, placeMembers, requireSameGroup } from '#shared/ops/directory/hosts.ts';
+import type { NamedHost } from '#shared/ops/directory/hosts.ts';
+import type { Member } from '#shared/ops/directory/record.ts';
+import { gather } from '#shared/ops/gather.ts';
+import { isReady } from '#shared/ops/member.ts';
+import { table } from '#shared/ops/table.ts';
+import { showLine } from '#shared/ops/text.ts';
+import { UsageError } from '#shared/base/usage.ts';
 import { OK } from '../context.ts';
 import { openCluster } from '../hosts/cluster.ts';
 import type { Cluster, ClusterOptions } from '../hosts/cluster.ts';

@@ -3,8 +3,8 @@
  */
 import { existsSync, statSync } from 'node:fs';
 import { join } from 'node:path';
-import { SynodError } from '../../../shared/base/errors.ts';
-import { REPLACE_DISK } from '../../../shared/membership/refusals.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import { REPLACE_DISK } from '#shared/membership/refusals.ts';
 import {
   checkDiskIdentity,
   dumpJournal,
@@ -24,20 +24,20 @@ import {
   sameIdentity,
   verifyJournal,
   withFileNames,
-} from '../../../shared/journal/index.ts';
-import type { DumpItem, JournalIdentity, JournalReport, DiskIdentity, Verdict } from '../../../shared/journal/index.ts';
-import { provesTakingPart } from '../../../shared/paxos/acceptor/inheritance.ts';
-import { formatBallot } from '../../../shared/paxos/ballot.ts';
-import type { AcceptorRecord } from '../../../shared/paxos/messages.ts';
-import { readDirectoryDisk } from '../../../shared/process/disk.ts';
-import type { ConfigurationState } from '../../../shared/membership/successor.ts';
-import type { Disk } from '../../../shared/base/disk.ts';
-import { decodeRecord } from '../../../shared/wire/codec/record.ts';
+} from '#shared/journal/index.ts';
+import type { DumpItem, JournalIdentity, JournalReport, DiskIdentity, Verdict } from '#shared/journal/index.ts';
+import { provesTakingPart } from '#shared/paxos/acceptor/inheritance.ts';
+import { formatBallot } from '#shared/paxos/ballot.ts';
+import type { AcceptorRecord } from '#shared/paxos/messages.ts';
+import { readDirectoryDisk } from '#shared/process/disk.ts';
+import type { ConfigurationState } from '#shared/membership/successor.ts';
+import type { Disk } from '#shared/base/disk.ts';
+import { decodeRecord } from '#shared/wire/codec/record.ts';
 import { EXIT } from '../exit.ts';
-import { UsageError } from '../../../shared/base/usage.ts';
+import { UsageError } from '#shared/base/usage.ts';
 import type { Io } from '../io.ts';
-import { table } from '../../../shared/ops/table.ts';
-import { bytesText, showLine, showName } from '../../../shared/ops/text.ts';
+import { table } from '#shared/ops/table.ts';
+import { bytesText, showLine, showName } from '#shared/ops/text.ts';
 import { command, group } from '../declare.ts';
 import { syntax, JSON_FLAG } from '../flags.ts';
 import type { Output } from '../output.ts';

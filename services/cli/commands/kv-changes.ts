@@ -1,12 +1,12 @@
 /** `synodctl kv changes` and `kv top` show who has written to a store recently, and which keys take up its space. */
-import { withStore } from '../../../shared/client/store/client.ts';
-import type { StoreClient } from '../../../shared/client/store/client.ts';
-import { readPages, spanOf } from '../../../shared/client/store/keys.ts';
-import { keyToBytes, keyToText } from '../../../shared/kv/bounds.ts';
-import { countKeys, visitRevisionsSince } from '../../../shared/ops/store/changes.ts';
-import type { Revision } from '../../../shared/ops/store/changes.ts';
-import { table } from '../../../shared/ops/table.ts';
-import { bytesText, showName, timeText } from '../../../shared/ops/text.ts';
+import { withStore } from '#shared/client/store/client.ts';
+import type { StoreClient } from '#shared/client/store/client.ts';
+import { readPages, spanOf } from '#shared/client/store/keys.ts';
+import { keyToBytes, keyToText } from '#shared/kv/bounds.ts';
+import { countKeys, visitRevisionsSince } from '#shared/ops/store/changes.ts';
+import type { Revision } from '#shared/ops/store/changes.ts';
+import { table } from '#shared/ops/table.ts';
+import { bytesText, showName, timeText } from '#shared/ops/text.ts';
 import { OK } from '../context.ts';
 import type { Io } from '../io.ts';
 import { jsonAuthor, jsonKey, readKey, showKey } from '../store/shown.ts';

@@ -1,13 +1,13 @@
 /** `synodctl kv history` and `kv diff`: what a key was at the revisions that are still stored. */
 import { diffArrays } from 'diff';
-import { ClientError } from '../../../shared/client/index.ts';
-import type { KeyValue } from '../../../shared/wire/gen-store/etcd/kv.ts';
+import { ClientError } from '#shared/client/index.ts';
+import type { KeyValue } from '#shared/wire/gen-store/etcd/kv.ts';
 import { OK } from '../context.ts';
 import { EXIT } from '../exit.ts';
-import { UsageError } from '../../../shared/base/usage.ts';
+import { UsageError } from '#shared/base/usage.ts';
 import type { Io } from '../io.ts';
-import { withStore } from '../../../shared/client/store/client.ts';
-import type { StoreClient } from '../../../shared/client/store/client.ts';
+import { withStore } from '#shared/client/store/client.ts';
+import type { StoreClient } from '#shared/client/store/client.ts';
 import {
   formOf,
   jsonAuthor,
@@ -20,12 +20,12 @@ import {
   FORM_FLAGS,
 } from '../store/shown.ts';
 import type { Form } from '../store/shown.ts';
-import { findAuthor } from '../../../shared/ops/store/changes.ts';
-import type { Author } from '../../../shared/ops/store/changes.ts';
-import { showLine, showName, timeText } from '../../../shared/ops/text.ts';
-import { leaseText, textOf } from '../../../shared/ops/values.ts';
-import { listKeyChanges, readKey } from '../../../shared/ops/store/history.ts';
-import type { KeyChange } from '../../../shared/ops/store/history.ts';
+import { findAuthor } from '#shared/ops/store/changes.ts';
+import type { Author } from '#shared/ops/store/changes.ts';
+import { showLine, showName, timeText } from '#shared/ops/text.ts';
+import { leaseText, textOf } from '#shared/ops/values.ts';
+import { listKeyChanges, readKey } from '#shared/ops/store/history.ts';
+import type { KeyChange } from '#shared/ops/store/history.ts';
 import { storeCommand } from '../declare.ts';
 import { syntax } from '../flags.ts';
 import { wholeNumber, repeated } from '../parse.ts';

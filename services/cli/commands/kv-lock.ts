@@ -2,24 +2,24 @@
  * `synodctl kv lock`, `kv elect` and `kv lease`. Locks and leaderships are tied to a lease, so they end soon after
  * their holder dies.
  */
-import { hasReason, messageOf } from '../../../shared/base/errors.ts';
-import { ClientError } from '../../../shared/client/index.ts';
-import { ElectionService } from '../../../shared/wire/gen-store/etcd/election.ts';
-import { KVService, LeaseService } from '../../../shared/wire/gen-store/etcd/rpc.ts';
+import { hasReason, messageOf } from '#shared/base/errors.ts';
+import { ClientError } from '#shared/client/index.ts';
+import { ElectionService } from '#shared/wire/gen-store/etcd/election.ts';
+import { KVService, LeaseService } from '#shared/wire/gen-store/etcd/rpc.ts';
 import { OK } from '../context.ts';
 import { EXIT, LostError, PartialError } from '../exit.ts';
 import type { Io } from '../io.ts';
-import { withStore } from '../../../shared/client/store/client.ts';
-import type { StoreClient } from '../../../shared/client/store/client.ts';
-import { renewLeases } from '../../../shared/client/store/renewals.ts';
+import { withStore } from '#shared/client/store/client.ts';
+import type { StoreClient } from '#shared/client/store/client.ts';
+import { renewLeases } from '#shared/client/store/renewals.ts';
 import { runCommand } from '../store/command.ts';
-import type { HeldLease } from '../../../shared/client/store/held.ts';
-import { firstOf, acquire } from '../../../shared/client/store/lock-queue.ts';
-import type { Acquired } from '../../../shared/client/store/lock-queue.ts';
+import type { HeldLease } from '#shared/client/store/held.ts';
+import { firstOf, acquire } from '#shared/client/store/lock-queue.ts';
+import type { Acquired } from '#shared/client/store/lock-queue.ts';
 import { changeStore } from '../store/place.ts';
 import type { StoreContext } from '../store/place.ts';
-import { UsageError } from '../../../shared/base/usage.ts';
-import { leaseText, readLease } from '../../../shared/ops/values.ts';
+import { UsageError } from '#shared/base/usage.ts';
+import { leaseText, readLease } from '#shared/ops/values.ts';
 import { formOf, jsonBytes, jsonKey, readBytes, showBytes, showKey, requireKey, FORM_FLAGS } from '../store/shown.ts';
 import { storeCommand, group } from '../declare.ts';
 import { syntax } from '../flags.ts';

@@ -1,15 +1,15 @@
 /** `synodctl kv undo` shows how keys differ from an earlier state, and restores that state with ordinary writes. */
-import type { Point } from '../../../shared/backup/route.ts';
-import { messageOf } from '../../../shared/base/errors.ts';
-import { withStore } from '../../../shared/client/store/client.ts';
-import type { StoreClient } from '../../../shared/client/store/client.ts';
-import { spanOf } from '../../../shared/client/store/keys.ts';
-import type { Span } from '../../../shared/client/store/keys.ts';
-import { countText } from '../../../shared/ops/text.ts';
-import { UsageError } from '../../../shared/base/usage.ts';
-import { leaseText } from '../../../shared/ops/values.ts';
-import type { KeyValue } from '../../../shared/wire/gen-store/etcd/kv.ts';
-import { KVService, RangeRequest, ResponseHeader } from '../../../shared/wire/gen-store/etcd/rpc.ts';
+import type { Point } from '#shared/backup/route.ts';
+import { messageOf } from '#shared/base/errors.ts';
+import { withStore } from '#shared/client/store/client.ts';
+import type { StoreClient } from '#shared/client/store/client.ts';
+import { spanOf } from '#shared/client/store/keys.ts';
+import type { Span } from '#shared/client/store/keys.ts';
+import { countText } from '#shared/ops/text.ts';
+import { UsageError } from '#shared/base/usage.ts';
+import { leaseText } from '#shared/ops/values.ts';
+import type { KeyValue } from '#shared/wire/gen-store/etcd/kv.ts';
+import { KVService, RangeRequest, ResponseHeader } from '#shared/wire/gen-store/etcd/rpc.ts';
 import { OK } from '../context.ts';
 import { EXIT, exitCodeOf, PartialError } from '../exit.ts';
 import { requireYes } from '../io.ts';

@@ -2,10 +2,10 @@
  * `synodctl kv`: reads and writes the keys of a store, for people without etcdctl. Further subcommands are in
  * `kv-*.ts`.
  */
-import { hasReason } from '../../../shared/base/errors.ts';
-import { ClientError } from '../../../shared/client/index.ts';
-import { Event_EventType as Type } from '../../../shared/wire/gen-store/etcd/kv.ts';
-import type { Event, KeyValue } from '../../../shared/wire/gen-store/etcd/kv.ts';
+import { hasReason } from '#shared/base/errors.ts';
+import { ClientError } from '#shared/client/index.ts';
+import { Event_EventType as Type } from '#shared/wire/gen-store/etcd/kv.ts';
+import type { Event, KeyValue } from '#shared/wire/gen-store/etcd/kv.ts';
 import {
   AlarmRequest_AlarmAction,
   AlarmType,
@@ -15,17 +15,17 @@ import {
   MaintenanceService,
   PutRequest,
   RangeRequest,
-} from '../../../shared/wire/gen-store/etcd/rpc.ts';
-import type { AlarmMember, RequestOp, ResponseOp } from '../../../shared/wire/gen-store/etcd/rpc.ts';
+} from '#shared/wire/gen-store/etcd/rpc.ts';
+import type { AlarmMember, RequestOp, ResponseOp } from '#shared/wire/gen-store/etcd/rpc.ts';
 import { OK } from '../context.ts';
 import { EXIT } from '../exit.ts';
 import { changeBy } from '../one-change.ts';
-import { UsageError } from '../../../shared/base/usage.ts';
-import { withStore } from '../../../shared/client/store/client.ts';
-import { readPages, spanOf } from '../../../shared/client/store/keys.ts';
+import { UsageError } from '#shared/base/usage.ts';
+import { withStore } from '#shared/client/store/client.ts';
+import { readPages, spanOf } from '#shared/client/store/keys.ts';
 import { changeStore } from '../store/place.ts';
 import type { StoreContext } from '../store/place.ts';
-import { readLease } from '../../../shared/ops/values.ts';
+import { readLease } from '#shared/ops/values.ts';
 import {
   formOf,
   givenValue,
@@ -40,7 +40,7 @@ import {
 } from '../store/shown.ts';
 import type { Form } from '../store/shown.ts';
 import { readCondition, readOperation } from '../store/transaction.ts';
-import { follow } from '../../../shared/client/store/watching.ts';
+import { follow } from '#shared/client/store/watching.ts';
 import { changesCommand, usageCommand } from './kv-changes.ts';
 import { diffCommand, keyHistoryCommand } from './kv-history.ts';
 import { electCommand, leaseCommands, lockCommand } from './kv-lock.ts';

@@ -1,7 +1,7 @@
 /** The table of logs in `synodctl status` and `synodctl logs`, and the sentences around it. */
-import type { Member } from '../../../shared/ops/gather.ts';
-import type { LogRow } from '../../../shared/ops/log-rows.ts';
-import { countText, showName } from '../../../shared/ops/text.ts';
+import type { Member } from '#shared/ops/gather.ts';
+import type { LogRow } from '#shared/ops/log-rows.ts';
+import { countText, showName } from '#shared/ops/text.ts';
 import type { Row, Sheet } from '../sheet.ts';
 
 export function printLogs(sheet: Sheet, rows: readonly LogRow[]): void {

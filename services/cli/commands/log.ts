@@ -1,12 +1,12 @@
 /** `synodctl log` and `synodctl subscribe` print the chosen values of a log, slot by slot. */
-import { RESERVED_LOG_PREFIX } from '../../../shared/base/limits.ts';
-import { formatBallot } from '../../../shared/paxos/ballot.ts';
-import { ClientError } from '../../../shared/client/index.ts';
-import type { Entry, Page, ReadOptions, SynodClient } from '../../../shared/client/index.ts';
+import { RESERVED_LOG_PREFIX } from '#shared/base/limits.ts';
+import { formatBallot } from '#shared/paxos/ballot.ts';
+import { ClientError } from '#shared/client/index.ts';
+import type { Entry, Page, ReadOptions, SynodClient } from '#shared/client/index.ts';
 import { OK, withClient } from '../context.ts';
 import type { Context } from '../context.ts';
-import { showLine } from '../../../shared/ops/text.ts';
-import { jsonValue, showValue } from '../../../shared/ops/values.ts';
+import { showLine } from '#shared/ops/text.ts';
+import { jsonValue, showValue } from '#shared/ops/values.ts';
 import { Option } from '@commander-js/extra-typings';
 import { retentionCommands } from './retention.ts';
 import { clusterCommand } from '../declare.ts';

@@ -1,12 +1,12 @@
 /** `synodctl machine list`: which state machines each learner has, in which version and from which module. */
-import { messageOf } from '../../../shared/base/errors.ts';
-import { clientHeader } from '../../../shared/client/client.ts';
-import { MACHINES } from '../../../shared/machine/machines.ts';
-import { ask, untilInterrupted } from '../../../shared/ops/reach.ts';
-import { table } from '../../../shared/ops/table.ts';
-import { showLine } from '../../../shared/ops/text.ts';
-import { LearnerServiceService } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
-import type { MachineStatus } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
+import { messageOf } from '#shared/base/errors.ts';
+import { clientHeader } from '#shared/client/client.ts';
+import { MACHINES } from '#shared/machine/machines.ts';
+import { ask, untilInterrupted } from '#shared/ops/reach.ts';
+import { table } from '#shared/ops/table.ts';
+import { showLine } from '#shared/ops/text.ts';
+import { LearnerServiceService } from '#shared/wire/gen/synod/v1/learner_service.ts';
+import type { MachineStatus } from '#shared/wire/gen/synod/v1/learner_service.ts';
 import { OK } from '../context.ts';
 import { clusterCommand, group } from '../declare.ts';
 import { syntax } from '../flags.ts';

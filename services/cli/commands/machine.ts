@@ -1,10 +1,10 @@
 /** `synodctl execute` and `synodctl ask` send commands and queries to the state machines on the learners. */
-import type { Executed, SynodClient } from '../../../shared/client/index.ts';
-import { decodeJson, encodeJson } from '../../../shared/machine/json.ts';
+import type { Executed, SynodClient } from '#shared/client/index.ts';
+import { decodeJson, encodeJson } from '#shared/machine/json.ts';
 import { OK, withClient } from '../context.ts';
 import type { Context } from '../context.ts';
 import { changeBy } from '../one-change.ts';
-import { jsonValue, parseValue, showValue } from '../../../shared/ops/values.ts';
+import { jsonValue, parseValue, showValue } from '#shared/ops/values.ts';
 import { clusterCommand } from '../declare.ts';
 import { syntax } from '../flags.ts';
 

@@ -1,14 +1,14 @@
 /** `synodctl leader move` and `synodctl learner forget`. */
-import { clientHeader } from '../../../shared/client/client.ts';
-import { ClientError } from '../../../shared/client/index.ts';
-import { NoAnswer } from '../../../shared/host/discovery/directory.ts';
-import { readMovableLog } from '../../../shared/wire/codec/client.ts';
-import { LearnerServiceService } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
+import { clientHeader } from '#shared/client/client.ts';
+import { ClientError } from '#shared/client/index.ts';
+import { NoAnswer } from '#shared/host/discovery/directory.ts';
+import { readMovableLog } from '#shared/wire/codec/client.ts';
+import { LearnerServiceService } from '#shared/wire/gen/synod/v1/learner_service.ts';
 import { OK } from '../context.ts';
-import { askAny, askToLead, untilInterrupted } from '../../../shared/ops/reach.ts';
+import { askAny, askToLead, untilInterrupted } from '#shared/ops/reach.ts';
 import type { Context } from '../context.ts';
-import { showLine, showName, readName } from '../../../shared/ops/text.ts';
-import { ballotText } from '../../../shared/ops/log-rows.ts';
+import { showLine, showName, readName } from '#shared/ops/text.ts';
+import { ballotText } from '#shared/ops/log-rows.ts';
 import { clusterCommand, group } from '../declare.ts';
 import { syntax } from '../flags.ts';
 import { parseNumber } from '../parse.ts';

@@ -2,15 +2,15 @@
  * Proposes many values over one stream, and prints each as it is chosen. If some are not chosen, a single error sums up
  * which.
  */
-import { SynodError, messageOf } from '../../../shared/base/errors.ts';
-import { ClientError } from '../../../shared/client/index.ts';
-import type { ProposeStream } from '../../../shared/client/index.ts';
-import { readPayload } from '../../../shared/wire/codec/client.ts';
+import { SynodError, messageOf } from '#shared/base/errors.ts';
+import { ClientError } from '#shared/client/index.ts';
+import type { ProposeStream } from '#shared/client/index.ts';
+import { readPayload } from '#shared/wire/codec/client.ts';
 import { OK } from '../context.ts';
 import { EXIT, PartialError, exitCodeOf, worseCode } from '../exit.ts';
-import { UsageError } from '../../../shared/base/usage.ts';
-import { shellName } from '../../../shared/ops/text.ts';
-import { parseValue } from '../../../shared/ops/values.ts';
+import { UsageError } from '#shared/base/usage.ts';
+import { shellName } from '#shared/ops/text.ts';
+import { parseValue } from '#shared/ops/values.ts';
 import type { Printer, Ranges } from './propose-printer.ts';
 
 export type Given = string | Uint8Array;

@@ -1,17 +1,10 @@
 /** The output of `synodctl propose`: the slot of each chosen value, and with `--progress` the steps before that. */
-import { ClientError } from '../../../shared/client/index.ts';
-import { formatProposalId } from '../../../shared/client/proposal-id.ts';
-import type {
-  Decided,
-  Progress,
-  ProposalId,
-  ProposeStream,
-  Proposed,
-  StreamAnswer,
-} from '../../../shared/client/index.ts';
-import { formatBallot } from '../../../shared/paxos/ballot.ts';
-import { showName, countText } from '../../../shared/ops/text.ts';
-import { jsonValue, showValue } from '../../../shared/ops/values.ts';
+import { ClientError } from '#shared/client/index.ts';
+import { formatProposalId } from '#shared/client/proposal-id.ts';
+import type { Decided, Progress, ProposalId, ProposeStream, Proposed, StreamAnswer } from '#shared/client/index.ts';
+import { formatBallot } from '#shared/paxos/ballot.ts';
+import { showName, countText } from '#shared/ops/text.ts';
+import { jsonValue, showValue } from '#shared/ops/values.ts';
 import type { Output } from '../output.ts';
 
 /** An inclusive range of values, which are numbered from 1 in the order of the input. */

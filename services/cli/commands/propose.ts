@@ -1,10 +1,10 @@
 /** `synodctl propose` proposes values, and prints the slots in which they were chosen. */
-import type { ProposeStream, SynodClient } from '../../../shared/client/index.ts';
+import type { ProposeStream, SynodClient } from '#shared/client/index.ts';
 import { OK, withClient } from '../context.ts';
 import type { Context } from '../context.ts';
-import { UsageError } from '../../../shared/base/usage.ts';
-import { showName } from '../../../shared/ops/text.ts';
-import { linesOf, linesOfFile } from '../../../shared/ops/values.ts';
+import { UsageError } from '#shared/base/usage.ts';
+import { showName } from '#shared/ops/text.ts';
+import { linesOf, linesOfFile } from '#shared/ops/values.ts';
 import { pendingSignals } from '../io.ts';
 import { changeBy } from '../one-change.ts';
 import { NO_VALUES, proposeMany, readValue } from './propose-many.ts';

@@ -1,7 +1,7 @@
 /** `synodctl quorum`: which quorum systems so many acceptors can have, and what each survives, before anyone deploys one. */
-import { START } from '../../../shared/client/local-ports.ts';
-import { SynodError } from '../../../shared/base/errors.ts';
-import { idsNamed, isQuorumSetting, QUORUM_FORMS, quorumSystem } from '../../../shared/paxos/quorum/setting.ts';
+import { START } from '#shared/client/local-ports.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import { idsNamed, isQuorumSetting, QUORUM_FORMS, quorumSystem } from '#shared/paxos/quorum/setting.ts';
 import {
   ACCEPTORS_MAX,
   ACCEPTORS_MIN,
@@ -11,12 +11,12 @@ import {
   survives,
   type QuorumPhase,
   type QuorumSystem,
-} from '../../../shared/paxos/quorum/quorum.ts';
+} from '#shared/paxos/quorum/quorum.ts';
 import { EXIT } from '../exit.ts';
-import { UsageError } from '../../../shared/base/usage.ts';
-import { legalSystems } from '../../../shared/ops/configuration/operator.ts';
-import { table } from '../../../shared/ops/table.ts';
-import { shellText, showLine } from '../../../shared/ops/text.ts';
+import { UsageError } from '#shared/base/usage.ts';
+import { legalSystems } from '#shared/ops/configuration/operator.ts';
+import { table } from '#shared/ops/table.ts';
+import { shellText, showLine } from '#shared/ops/text.ts';
 import { setQuorumCommand } from './change.ts';
 import { command } from '../declare.ts';
 import { syntax, JSON_FLAG } from '../flags.ts';

@@ -1,6 +1,6 @@
 /** `synodctl snapshot status`: checks a file as a restore would, and says what it holds. It needs no cluster. */
-import type { Recorded } from '../../../shared/kv/snapshot.ts';
-import { countText, showLine } from '../../../shared/ops/text.ts';
+import type { Recorded } from '#shared/kv/snapshot.ts';
+import { countText, showLine } from '#shared/ops/text.ts';
 import { OK } from '../context.ts';
 import { withSnapshot } from '../store/snapshot-file.ts';
 import { command } from '../declare.ts';

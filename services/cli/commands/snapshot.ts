@@ -1,15 +1,15 @@
 /** `synodctl snapshot` and `synodctl import` copy a whole store: to a file, from a file, or from a running etcd. */
-import { hasReason } from '../../../shared/base/errors.ts';
-import { ClientError } from '../../../shared/client/index.ts';
-import type { Recorded } from '../../../shared/kv/snapshot.ts';
+import { hasReason } from '#shared/base/errors.ts';
+import { ClientError } from '#shared/client/index.ts';
+import type { Recorded } from '#shared/kv/snapshot.ts';
 import { OK } from '../context.ts';
 import { EXIT, nothingDone, PartialError } from '../exit.ts';
-import { UsageError } from '../../../shared/base/usage.ts';
+import { UsageError } from '#shared/base/usage.ts';
 import type { Io } from '../io.ts';
-import { withStore } from '../../../shared/client/store/client.ts';
-import type { StoreClient, StorePlace } from '../../../shared/client/store/client.ts';
-import { parseStore } from '../../../shared/client/locate.ts';
-import { parseUser } from '../../../shared/ops/store/place.ts';
+import { withStore } from '#shared/client/store/client.ts';
+import type { StoreClient, StorePlace } from '#shared/client/store/client.ts';
+import { parseStore } from '#shared/client/locate.ts';
+import { parseUser } from '#shared/ops/store/place.ts';
 import { copy } from '../store/copy.ts';
 import type { Copied, CopyOptions } from '../store/copy.ts';
 import { misfitError, misfitLine, tooLarge } from '../store/fitting.ts';
@@ -22,7 +22,7 @@ import { mirror } from '../mirror/mirror.ts';
 import type { Mirrored } from '../mirror/mirror.ts';
 import { parseSwitch, SWITCH_FLAGS } from '../mirror/switch.ts';
 
-import { bytesText, countText, showLine } from '../../../shared/ops/text.ts';
+import { bytesText, countText, showLine } from '#shared/ops/text.ts';
 import { Option } from '@commander-js/extra-typings';
 import { HASH_CHECK_FLAG, snapshotStatusCommand } from './snapshot-status.ts';
 import { command, storeCommand, group } from '../declare.ts';

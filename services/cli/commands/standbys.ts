@@ -3,12 +3,12 @@
  * (R17).
  */
 import type { Context } from '../context.ts';
-import type { EndpointOptions } from '../../../shared/ops/endpoints.ts';
-import { DEFAULT_PORT_BASE } from '../../../shared/client/local-ports.ts';
-import type { Member } from '../../../shared/ops/member.ts';
-import { shellText } from '../../../shared/ops/text.ts';
-import type { Diagnosis } from '../../../shared/ops/diagnosis/diagnose.ts';
-import { isPartialOutage, STATUS_WORDS } from '../../../shared/ops/diagnosis/findings.ts';
+import type { EndpointOptions } from '#shared/ops/endpoints.ts';
+import { DEFAULT_PORT_BASE } from '#shared/client/local-ports.ts';
+import type { Member } from '#shared/ops/member.ts';
+import { shellText } from '#shared/ops/text.ts';
+import type { Diagnosis } from '#shared/ops/diagnosis/diagnose.ts';
+import { isPartialOutage, STATUS_WORDS } from '#shared/ops/diagnosis/findings.ts';
 
 /**
  * Returns the short note in the standby's row. `--json` has the acceptor's own explanation instead, with the ids of the

@@ -3,19 +3,19 @@
  * `--finish` it then removes the old group.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { SynodError } from '../../../shared/base/errors.ts';
-import { DEFAULT_TIMING } from '../../../shared/base/timing.ts';
-import { storeLog } from '../../../shared/kv/log.ts';
-import { DEFAULT_STORE } from '../../../shared/machine/stores.ts';
-import type { StoreEntry } from '../../../shared/machine/stores.ts';
-import { follows, groupsOf } from '../../../shared/membership/groups.ts';
-import { learnersIn } from '../../../shared/membership/member-list.ts';
-import type { ClusterMembers } from '../../../shared/membership/member-list.ts';
-import { readMembers } from '../../../shared/wire/codec/members.ts';
-import { askLearners, listStores } from '../../../shared/ops/store/served.ts';
-import type { Learner } from '../../../shared/ops/store/served.ts';
-import { storeRows } from '../../../shared/ops/store/rows.ts';
-import { bytesText, showLine } from '../../../shared/ops/text.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import { DEFAULT_TIMING } from '#shared/base/timing.ts';
+import { storeLog } from '#shared/kv/log.ts';
+import { DEFAULT_STORE } from '#shared/machine/stores.ts';
+import type { StoreEntry } from '#shared/machine/stores.ts';
+import { follows, groupsOf } from '#shared/membership/groups.ts';
+import { learnersIn } from '#shared/membership/member-list.ts';
+import type { ClusterMembers } from '#shared/membership/member-list.ts';
+import { readMembers } from '#shared/wire/codec/members.ts';
+import { askLearners, listStores } from '#shared/ops/store/served.ts';
+import type { Learner } from '#shared/ops/store/served.ts';
+import { storeRows } from '#shared/ops/store/rows.ts';
+import { bytesText, showLine } from '#shared/ops/text.ts';
 import { OK, withClient } from '../context.ts';
 import type { Context } from '../context.ts';
 import { place, requireAsSafe, requireGroup } from '../store/groups.ts';

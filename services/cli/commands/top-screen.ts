@@ -1,7 +1,7 @@
 /** Lays out the screen of `synodctl top`, in 80 columns and as many rows as the terminal has. */
 import { MEMBER_TONES, paint } from '../sheet.ts';
-import { bytesText, columnsOf, cutTo, showLine, showName, timeText } from '../../../shared/ops/text.ts';
-import { STORE_COLUMNS, storeCells } from '../../../shared/ops/store/rows.ts';
+import { bytesText, columnsOf, cutTo, showLine, showName, timeText } from '#shared/ops/text.ts';
+import { STORE_COLUMNS, storeCells } from '#shared/ops/store/rows.ts';
 import { leaderText, noLogsText } from './log-rows.ts';
 import { ENDS } from './top-view.ts';
 import type { Quantiles, Row, View } from './top-view.ts';

@@ -1,16 +1,16 @@
 /** What `synodctl top` shows: what every member says now, and what happened since it was asked before. */
-import type { Activity } from '../../../shared/wire/gen/synod/v1/common.ts';
-import type { Endpoints } from '../../../shared/ops/endpoints.ts';
-import type { Member, MemberResponse } from '../../../shared/ops/gather.ts';
-import { logRows } from '../../../shared/ops/log-rows.ts';
-import type { LogRow } from '../../../shared/ops/log-rows.ts';
-import { storeRowsOf } from '../../../shared/ops/store/rows.ts';
-import type { StoreRow } from '../../../shared/ops/store/rows.ts';
-import { diagnose } from '../../../shared/ops/diagnosis/diagnose.ts';
-import { whyNotReady } from '../../../shared/ops/diagnosis/members.ts';
-import { summaryOf } from '../../../shared/ops/diagnosis/render.ts';
-import { summarizeMember } from '../../../shared/ops/member-rows.ts';
-import type { MemberSummary } from '../../../shared/ops/member-rows.ts';
+import type { Activity } from '#shared/wire/gen/synod/v1/common.ts';
+import type { Endpoints } from '#shared/ops/endpoints.ts';
+import type { Member, MemberResponse } from '#shared/ops/gather.ts';
+import { logRows } from '#shared/ops/log-rows.ts';
+import type { LogRow } from '#shared/ops/log-rows.ts';
+import { storeRowsOf } from '#shared/ops/store/rows.ts';
+import type { StoreRow } from '#shared/ops/store/rows.ts';
+import { diagnose } from '#shared/ops/diagnosis/diagnose.ts';
+import { whyNotReady } from '#shared/ops/diagnosis/members.ts';
+import { summaryOf } from '#shared/ops/diagnosis/render.ts';
+import { summarizeMember } from '#shared/ops/member-rows.ts';
+import type { MemberSummary } from '#shared/ops/member-rows.ts';
 
 /** What all members said at one moment. */
 export interface Sample {

@@ -1,12 +1,12 @@
 /** `synodctl top` shows the activity of the whole cluster, and refreshes it every second. */
-import { sleep } from '../../../shared/base/retry.ts';
-import { realClock } from '../../../shared/process/clock.ts';
+import { sleep } from '#shared/base/retry.ts';
+import { realClock } from '#shared/process/clock.ts';
 import { OK, contextOf } from '../context.ts';
 import type { Context } from '../context.ts';
 import type { Io, Screen } from '../io.ts';
-import { gather } from '../../../shared/ops/gather.ts';
-import { deduplicateProcesses } from '../../../shared/ops/member.ts';
-import { DEFAULT_TIMING } from '../../../shared/base/timing.ts';
+import { gather } from '#shared/ops/gather.ts';
+import { deduplicateProcesses } from '#shared/ops/member.ts';
+import { DEFAULT_TIMING } from '#shared/base/timing.ts';
 import { nobodyAnswers } from './status.ts';
 import { screenOf } from './top-screen.ts';
 import type { Size } from './top-screen.ts';

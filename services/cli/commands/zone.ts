@@ -1,13 +1,13 @@
 /** `synodctl zone lost` and `zone prefer`. */
-import { SynodError } from '../../../shared/base/errors.ts';
-import { isSameMember } from '../../../shared/membership/member-list.ts';
-import { listZones } from '../../../shared/membership/zones.ts';
-import type { Seen } from '../../../shared/ops/configuration/acceptors.ts';
-import type { Member } from '../../../shared/ops/directory/record.ts';
-import { gather } from '../../../shared/ops/gather.ts';
-import { showLine } from '../../../shared/ops/text.ts';
-import { UsageError } from '../../../shared/base/usage.ts';
-import { ACCEPTORS_MIN } from '../../../shared/paxos/quorum/quorum.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import { isSameMember } from '#shared/membership/member-list.ts';
+import { listZones } from '#shared/membership/zones.ts';
+import type { Seen } from '#shared/ops/configuration/acceptors.ts';
+import type { Member } from '#shared/ops/directory/record.ts';
+import { gather } from '#shared/ops/gather.ts';
+import { showLine } from '#shared/ops/text.ts';
+import { UsageError } from '#shared/base/usage.ts';
+import { ACCEPTORS_MIN } from '#shared/paxos/quorum/quorum.ts';
 import { OK } from '../context.ts';
 import { openCluster } from '../hosts/cluster.ts';
 import type { Cluster } from '../hosts/cluster.ts';

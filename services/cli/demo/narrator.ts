@@ -3,16 +3,16 @@
  * printing pauses for the reader. The cluster runs ahead, so the pauses do not affect what happens.
  */
 import { styleText } from 'node:util';
-import type { Traced } from '../../../shared/client/trace.ts';
+import type { Traced } from '#shared/client/trace.ts';
 import type { Io } from '../io.ts';
-import { ageText } from '../../../shared/ops/text.ts';
+import { ageText } from '#shared/ops/text.ts';
 import { TextChart } from '../trace/chart.ts';
-import { jsonLine } from '../../../shared/ops/trace/recording.ts';
-import type { Row } from '../../../shared/ops/trace/rows.ts';
+import { jsonLine } from '#shared/ops/trace/recording.ts';
+import type { Row } from '#shared/ops/trace/rows.ts';
 import { wrapWords } from '../trace/wrap.ts';
-import type { Verdict } from '../../../shared/ops/demo/claims.ts';
-import type { Narrator } from '../../../shared/ops/demo/narrator.ts';
-import type { Text } from '../../../shared/ops/language.ts';
+import type { Verdict } from '#shared/ops/demo/claims.ts';
+import type { Narrator } from '#shared/ops/demo/narrator.ts';
+import type { Text } from '#shared/ops/language.ts';
 
 const COLUMNS = 80;
 

@@ -3,12 +3,12 @@
  */
 import { join } from 'node:path';
 import { parseEnv } from 'node:util';
-import { SynodError } from '../../../shared/base/errors.ts';
-import { textIn } from '../../../shared/ops/cert/read.ts';
-import type { Acceptors } from '../../../shared/ops/configuration/acceptors.ts';
-import { acceptorsOf } from '../../../shared/ops/configuration/operator.ts';
-import { ClusterDirectory } from '../../../shared/ops/directory/directory.ts';
-import { OPERATOR } from '../../../shared/ops/directory/site.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import { textIn } from '#shared/ops/cert/read.ts';
+import type { Acceptors } from '#shared/ops/configuration/acceptors.ts';
+import { acceptorsOf } from '#shared/ops/configuration/operator.ts';
+import { ClusterDirectory } from '#shared/ops/directory/directory.ts';
+import { OPERATOR } from '#shared/ops/directory/site.ts';
 import { contextOf } from '../context.ts';
 import type { CommonOptions, Context } from '../context.ts';
 import type { Io } from '../io.ts';

@@ -1,18 +1,18 @@
 /** The layout of a cluster (which members run where), and the failures that it survives when all members are up. */
-import { ROLES } from '../../../shared/client/local-ports.ts';
-import { SynodError } from '../../../shared/base/errors.ts';
-import { groupOf } from '../../../shared/membership/groups.ts';
-import { applyChange, findMember, isSameMember, NO_MEMBERS } from '../../../shared/membership/member-list.ts';
-import { findZoneRisk, listZones } from '../../../shared/membership/zones.ts';
-import type { Seen } from '../../../shared/ops/configuration/acceptors.ts';
-import { fewLearnersText } from '../../../shared/ops/configuration/words.ts';
-import { withGroup } from '../../../shared/ops/directory/hosts.ts';
-import type { Member } from '../../../shared/ops/directory/record.ts';
-import { table } from '../../../shared/ops/table.ts';
-import { countText } from '../../../shared/ops/text.ts';
-import { recommendedLearners, toleratedLosses } from '../../../shared/paxos/quorum/losses.ts';
-import { ACCEPTORS_MAX, ACCEPTORS_MIN } from '../../../shared/paxos/quorum/quorum.ts';
-import { quorumSystem } from '../../../shared/paxos/quorum/setting.ts';
+import { ROLES } from '#shared/client/local-ports.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import { groupOf } from '#shared/membership/groups.ts';
+import { applyChange, findMember, isSameMember, NO_MEMBERS } from '#shared/membership/member-list.ts';
+import { findZoneRisk, listZones } from '#shared/membership/zones.ts';
+import type { Seen } from '#shared/ops/configuration/acceptors.ts';
+import { fewLearnersText } from '#shared/ops/configuration/words.ts';
+import { withGroup } from '#shared/ops/directory/hosts.ts';
+import type { Member } from '#shared/ops/directory/record.ts';
+import { table } from '#shared/ops/table.ts';
+import { countText } from '#shared/ops/text.ts';
+import { recommendedLearners, toleratedLosses } from '#shared/paxos/quorum/losses.ts';
+import { ACCEPTORS_MAX, ACCEPTORS_MIN } from '#shared/paxos/quorum/quorum.ts';
+import { quorumSystem } from '#shared/paxos/quorum/setting.ts';
 
 export interface Layout {
   /** A member that is discovered through DNS has an empty address. */

@@ -2,14 +2,14 @@
  * The common part of `host add`, `host replace`, `host remove` and `zone lost`: prints the plan, asks for confirmation,
  * and updates the cluster directory before and after the steps in steps.ts.
  */
-import { messageOf, SynodError } from '../../../shared/base/errors.ts';
-import { DEFAULT_GROUP } from '../../../shared/membership/groups.ts';
-import { addMembers, removeMembers } from '../../../shared/ops/directory/changes.ts';
-import type { ClusterDirectory } from '../../../shared/ops/directory/directory.ts';
-import { groupByHost } from '../../../shared/ops/directory/hosts.ts';
-import { nameOf } from '../../../shared/ops/directory/members.ts';
-import type { Member } from '../../../shared/ops/directory/record.ts';
-import { countText, shellText, showLine } from '../../../shared/ops/text.ts';
+import { messageOf, SynodError } from '#shared/base/errors.ts';
+import { DEFAULT_GROUP } from '#shared/membership/groups.ts';
+import { addMembers, removeMembers } from '#shared/ops/directory/changes.ts';
+import type { ClusterDirectory } from '#shared/ops/directory/directory.ts';
+import { groupByHost } from '#shared/ops/directory/hosts.ts';
+import { nameOf } from '#shared/ops/directory/members.ts';
+import type { Member } from '#shared/ops/directory/record.ts';
+import { countText, shellText, showLine } from '#shared/ops/text.ts';
 import { OK } from '../context.ts';
 import { EXIT, PartialError } from '../exit.ts';
 import { requireYes } from '../io.ts';

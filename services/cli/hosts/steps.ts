@@ -4,16 +4,16 @@
  * step. Each step first checks what is already done, so running the same command again resumes an interrupted change.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { messageOf, SynodError } from '../../../shared/base/errors.ts';
-import { DEFAULT_TIMING } from '../../../shared/base/timing.ts';
-import { idsOf } from '../../../shared/membership/configuration.ts';
-import { whyNotReady } from '../../../shared/ops/diagnosis/members.ts';
-import type { Member } from '../../../shared/ops/directory/record.ts';
-import { pollMember } from '../../../shared/ops/gather.ts';
-import { configurationNumberOf } from '../../../shared/ops/latest-configuration.ts';
-import { isReady } from '../../../shared/ops/member.ts';
-import type { MemberResponse } from '../../../shared/ops/member.ts';
-import { Needed } from '../../../shared/wire/gen/synod/v1/members.ts';
+import { messageOf, SynodError } from '#shared/base/errors.ts';
+import { DEFAULT_TIMING } from '#shared/base/timing.ts';
+import { idsOf } from '#shared/membership/configuration.ts';
+import { whyNotReady } from '#shared/ops/diagnosis/members.ts';
+import type { Member } from '#shared/ops/directory/record.ts';
+import { pollMember } from '#shared/ops/gather.ts';
+import { configurationNumberOf } from '#shared/ops/latest-configuration.ts';
+import { isReady } from '#shared/ops/member.ts';
+import type { MemberResponse } from '#shared/ops/member.ts';
+import { Needed } from '#shared/wire/gen/synod/v1/members.ts';
 import { changeAcceptors } from '../commands/change.ts';
 import type { Cluster } from './cluster.ts';
 import { idsIn, readLayout } from './layout.ts';

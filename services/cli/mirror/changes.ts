@@ -1,12 +1,12 @@
 /** Reads the changes of a source store after a given revision, and verifies that none is skipped. */
-import { hasReason } from '../../../shared/base/errors.ts';
-import { idKey } from '../../../shared/base/id-key.ts';
-import { CompactedError } from '../../../shared/client/errors.ts';
-import type { StoreClient } from '../../../shared/client/store/client.ts';
-import { ALL_KEYS } from '../../../shared/client/store/keys.ts';
-import { followRevisions } from '../../../shared/client/store/watching.ts';
-import { Event_EventType, KeyValue } from '../../../shared/wire/gen-store/etcd/kv.ts';
-import type { Event } from '../../../shared/wire/gen-store/etcd/kv.ts';
+import { hasReason } from '#shared/base/errors.ts';
+import { idKey } from '#shared/base/id-key.ts';
+import { CompactedError } from '#shared/client/errors.ts';
+import type { StoreClient } from '#shared/client/store/client.ts';
+import { ALL_KEYS } from '#shared/client/store/keys.ts';
+import { followRevisions } from '#shared/client/store/watching.ts';
+import { Event_EventType, KeyValue } from '#shared/wire/gen-store/etcd/kv.ts';
+import type { Event } from '#shared/wire/gen-store/etcd/kv.ts';
 import { fetchLeaseIds, fetchRevision } from '../store/source.ts';
 
 export interface RevisionRange {

@@ -1,9 +1,9 @@
 /** Keeps the keys that are staged in an install up to date with a running source store. */
-import type { StoreClient } from '../../../shared/client/store/client.ts';
-import { ALL_KEYS, nameOf, readPages } from '../../../shared/client/store/keys.ts';
-import { Event_EventType, KeyValue } from '../../../shared/wire/gen-store/etcd/kv.ts';
-import { KVService } from '../../../shared/wire/gen-store/etcd/rpc.ts';
-import type { RangeRequest, RangeResponse } from '../../../shared/wire/gen-store/etcd/rpc.ts';
+import type { StoreClient } from '#shared/client/store/client.ts';
+import { ALL_KEYS, nameOf, readPages } from '#shared/client/store/keys.ts';
+import { Event_EventType, KeyValue } from '#shared/wire/gen-store/etcd/kv.ts';
+import { KVService } from '#shared/wire/gen-store/etcd/rpc.ts';
+import type { RangeRequest, RangeResponse } from '#shared/wire/gen-store/etcd/rpc.ts';
 import { progressReporter } from '../store/copy.ts';
 import { KEY_VALUE_BYTES_MAX, misfitLine, tooLarge } from '../store/fitting.ts';
 import type { Installer } from '../store/installer.ts';

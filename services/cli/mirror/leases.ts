@@ -3,14 +3,14 @@
  * switch, the copy of such a lease would expire, and a second client could acquire a lock that the first still holds in
  * etcd.
  */
-import { idKey } from '../../../shared/base/id-key.ts';
-import { sleep } from '../../../shared/base/retry.ts';
-import type { StoreClient } from '../../../shared/client/store/client.ts';
-import { isTooLarge } from '../../../shared/client/store/keys.ts';
-import { countText } from '../../../shared/ops/text.ts';
-import { leaseText } from '../../../shared/ops/values.ts';
-import { realClock } from '../../../shared/process/clock.ts';
-import { LeaseService } from '../../../shared/wire/gen-store/etcd/rpc.ts';
+import { idKey } from '#shared/base/id-key.ts';
+import { sleep } from '#shared/base/retry.ts';
+import type { StoreClient } from '#shared/client/store/client.ts';
+import { isTooLarge } from '#shared/client/store/keys.ts';
+import { countText } from '#shared/ops/text.ts';
+import { leaseText } from '#shared/ops/values.ts';
+import { realClock } from '#shared/process/clock.ts';
+import { LeaseService } from '#shared/wire/gen-store/etcd/rpc.ts';
 import type { StoreContext } from '../store/place.ts';
 import { showKey } from '../store/shown.ts';
 import { fetchLeaseIds, LEASES_AT_ONCE } from '../store/source.ts';

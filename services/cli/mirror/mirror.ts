@@ -4,16 +4,16 @@
  */
 import { existsSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
-import { messageOf } from '../../../shared/base/errors.ts';
-import { sleep } from '../../../shared/base/retry.ts';
-import { ClientError } from '../../../shared/client/index.ts';
-import type { StoreClient } from '../../../shared/client/store/client.ts';
-import { isRetryable } from '../../../shared/client/store/errors.ts';
-import { linkedTo } from '../../../shared/client/streams.ts';
-import type { Recorded } from '../../../shared/kv/snapshot.ts';
-import { countText, showLine } from '../../../shared/ops/text.ts';
-import { realClock } from '../../../shared/process/clock.ts';
-import type { KeyValue } from '../../../shared/wire/gen-store/etcd/kv.ts';
+import { messageOf } from '#shared/base/errors.ts';
+import { sleep } from '#shared/base/retry.ts';
+import { ClientError } from '#shared/client/index.ts';
+import type { StoreClient } from '#shared/client/store/client.ts';
+import { isRetryable } from '#shared/client/store/errors.ts';
+import { linkedTo } from '#shared/client/streams.ts';
+import type { Recorded } from '#shared/kv/snapshot.ts';
+import { countText, showLine } from '#shared/ops/text.ts';
+import { realClock } from '#shared/process/clock.ts';
+import type { KeyValue } from '#shared/wire/gen-store/etcd/kv.ts';
 import { runInstall, PROGRESS_MS, transfer } from '../store/copy.ts';
 import type { Copied, CopyOptions, Transferred } from '../store/copy.ts';
 import { Fitting } from '../store/fitting.ts';

@@ -5,8 +5,8 @@
 import { existsSync } from 'node:fs';
 import { access, constants } from 'node:fs/promises';
 import { dirname, resolve } from 'node:path';
-import { messageOf } from '../../../shared/base/errors.ts';
-import { UsageError } from '../../../shared/base/usage.ts';
+import { messageOf } from '#shared/base/errors.ts';
+import { UsageError } from '#shared/base/usage.ts';
 import { syntax } from '../flags.ts';
 import type { FlagsOf } from '../flags.ts';
 import { duration } from '../parse.ts';

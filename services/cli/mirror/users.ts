@@ -6,9 +6,9 @@
 import { mkdtempDisposable } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import type { StoreClient } from '../../../shared/client/store/client.ts';
-import type { Recorded } from '../../../shared/kv/snapshot.ts';
-import { AuthService } from '../../../shared/wire/gen-store/etcd/rpc.ts';
+import type { StoreClient } from '#shared/client/store/client.ts';
+import type { Recorded } from '#shared/kv/snapshot.ts';
+import { AuthService } from '#shared/wire/gen-store/etcd/rpc.ts';
 import type { StoreContext } from '../store/place.ts';
 import { saveSnapshot, withSnapshot } from '../store/snapshot-file.ts';
 import { fetchAuthStatus, fetchRolesAndUsers } from '../store/source.ts';

@@ -1,10 +1,10 @@
 /** The flags of `synodctl cluster restore`. Every start loads this file, so it must not import LMDB. */
-import { UsageError } from '../../../shared/base/usage.ts';
-import { ACCEPTORS_MAX, ACCEPTORS_MIN } from '../../../shared/paxos/quorum/quorum.ts';
+import { UsageError } from '#shared/base/usage.ts';
+import { ACCEPTORS_MAX, ACCEPTORS_MIN } from '#shared/paxos/quorum/quorum.ts';
 import { syntax, JSON_FLAG } from '../flags.ts';
 import type { FlagsOf } from '../flags.ts';
 import { parseNumber, wholeNumber, repeated } from '../parse.ts';
-import { readName } from '../../../shared/ops/text.ts';
+import { readName } from '#shared/ops/text.ts';
 
 const ID_MAX = 65_535;
 

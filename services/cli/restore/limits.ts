@@ -5,12 +5,12 @@
  * produce its rows. A learner that replayed them would get the old limits back and drop new values. A log can be
  * trimmed only at a digest checkpoint, so it is first filled with no-ops up to the next one.
  */
-import { Batch } from '../../../shared/base/batch.ts';
-import { SynodError } from '../../../shared/base/errors.ts';
-import { encodeEntry } from '../../../shared/machine/entry.ts';
-import { RETENTION_LOG } from '../../../shared/machine/machines.ts';
-import type { Replica } from '../../../shared/replica/replica.ts';
-import { CHECKPOINT_SPACING } from '../../../shared/replica/digest.ts';
+import { Batch } from '#shared/base/batch.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import { encodeEntry } from '#shared/machine/entry.ts';
+import { RETENTION_LOG } from '#shared/machine/machines.ts';
+import type { Replica } from '#shared/replica/replica.ts';
+import { CHECKPOINT_SPACING } from '#shared/replica/digest.ts';
 import { restoreBallot } from './revisions.ts';
 
 /** Returns the end slot that each log will have after `dropLimitCommands`. */

@@ -2,10 +2,10 @@
  * Marks a new cluster as restored. Its learners then refuse subscribers that try to resume at a slot that the restore
  * has lost.
  */
-import type { ClusterFacts } from '../../../shared/machine/cluster-facts.ts';
-import { encodeJson } from '../../../shared/machine/json.ts';
-import { STORES_LOG } from '../../../shared/machine/machines.ts';
-import type { Replica } from '../../../shared/replica/replica.ts';
+import type { ClusterFacts } from '#shared/machine/cluster-facts.ts';
+import { encodeJson } from '#shared/machine/json.ts';
+import { STORES_LOG } from '#shared/machine/machines.ts';
+import type { Replica } from '#shared/replica/replica.ts';
 import { appendCommands } from './revisions.ts';
 
 /**

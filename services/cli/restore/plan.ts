@@ -1,13 +1,13 @@
 /** Parses and validates the flags of `synodctl cluster restore`, before anything is read or written. */
 import { existsSync, readdirSync, statSync } from 'node:fs';
 import { basename, join } from 'node:path';
-import { SynodError } from '../../../shared/base/errors.ts';
-import { isSystemFile } from '../../../shared/base/system-files.ts';
-import { isQuorumSetting, QUORUM_FORMS, quorumSystem } from '../../../shared/paxos/quorum/setting.ts';
-import { newId } from '../../../shared/process/clock.ts';
-import { configurationId } from '../../../shared/host/configuration.ts';
-import { requireComplete } from '../../../shared/process/files.ts';
-import { UsageError } from '../../../shared/base/usage.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import { isSystemFile } from '#shared/base/system-files.ts';
+import { isQuorumSetting, QUORUM_FORMS, quorumSystem } from '#shared/paxos/quorum/setting.ts';
+import { newId } from '#shared/process/clock.ts';
+import { configurationId } from '#shared/host/configuration.ts';
+import { requireComplete } from '#shared/process/files.ts';
+import { UsageError } from '#shared/base/usage.ts';
 import type { RestoreFlags } from './flags.ts';
 
 /** The cluster that the restore will create. */

@@ -3,9 +3,9 @@
  * stores there are, because learners remove the log of any store that is not on the list. Intact rows of the old list
  * contribute only the stores' settings, such as limits and privacy.
  */
-import { SynodError } from '../../../shared/base/errors.ts';
-import { decodeJson, encodeJson } from '../../../shared/machine/json.ts';
-import { STORES_LOG } from '../../../shared/machine/machines.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import { decodeJson, encodeJson } from '#shared/machine/json.ts';
+import { STORES_LOG } from '#shared/machine/machines.ts';
 import {
   DEFAULT_STORE,
   isPrivate,
@@ -14,17 +14,17 @@ import {
   PORT_OFFSET_MAX,
   portOf,
   STORES_VERSION,
-} from '../../../shared/machine/stores.ts';
-import type { StoreEntry, StoresCommand } from '../../../shared/machine/stores.ts';
-import { CHECKPOINT_SPACING } from '../../../shared/replica/digest.ts';
-import { keys, KINDS } from '../../../shared/replica/keys.ts';
-import { keepingOwner } from '../../../shared/replica/lmdb/lock-file.ts';
-import { OfflineDisk } from '../../../shared/replica/lmdb/offline.ts';
-import { LogNumbers } from '../../../shared/replica/log-numbers.ts';
-import type { Replica } from '../../../shared/replica/replica.ts';
-import { DAMAGED, Rows } from '../../../shared/replica/rows.ts';
-import { revisionBeyond } from '../../../shared/kv/first-revision.ts';
-import { storeNumber } from '../../../shared/kv/log.ts';
+} from '#shared/machine/stores.ts';
+import type { StoreEntry, StoresCommand } from '#shared/machine/stores.ts';
+import { CHECKPOINT_SPACING } from '#shared/replica/digest.ts';
+import { keys, KINDS } from '#shared/replica/keys.ts';
+import { keepingOwner } from '#shared/replica/lmdb/lock-file.ts';
+import { OfflineDisk } from '#shared/replica/lmdb/offline.ts';
+import { LogNumbers } from '#shared/replica/log-numbers.ts';
+import type { Replica } from '#shared/replica/replica.ts';
+import { DAMAGED, Rows } from '#shared/replica/rows.ts';
+import { revisionBeyond } from '#shared/kv/first-revision.ts';
+import { storeNumber } from '#shared/kv/log.ts';
 import { settingsOf } from './stores.ts';
 import { appendCommands } from './revisions.ts';
 

@@ -4,17 +4,17 @@
  * run the last step of an install (`shared/kv/install.ts`).
  */
 import { randomBytes } from 'node:crypto';
-import { encodeCommand, encodeRequest } from '../../../shared/kv/command.ts';
-import { atOnce } from '../../../shared/kv/steps.ts';
-import type { Steps } from '../../../shared/kv/steps.ts';
-import { Batch } from '../../../shared/base/batch.ts';
-import { SynodError } from '../../../shared/base/errors.ts';
-import { encodeEntry } from '../../../shared/machine/entry.ts';
-import { isStoreLog } from '../../../shared/machine/stores.ts';
-import { CLASSIC } from '../../../shared/paxos/ballot.ts';
-import type { Ballot } from '../../../shared/paxos/ballot.ts';
-import { newId } from '../../../shared/process/clock.ts';
-import type { Replica } from '../../../shared/replica/replica.ts';
+import { encodeCommand, encodeRequest } from '#shared/kv/command.ts';
+import { atOnce } from '#shared/kv/steps.ts';
+import type { Steps } from '#shared/kv/steps.ts';
+import { Batch } from '#shared/base/batch.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import { encodeEntry } from '#shared/machine/entry.ts';
+import { isStoreLog } from '#shared/machine/stores.ts';
+import { CLASSIC } from '#shared/paxos/ballot.ts';
+import type { Ballot } from '#shared/paxos/ballot.ts';
+import { newId } from '#shared/process/clock.ts';
+import type { Replica } from '#shared/replica/replica.ts';
 
 /** The entries that `skipRevisions` appends to a log: one opens a session, and one holds the command. */
 const ENTRIES = 2;

@@ -3,20 +3,20 @@
  * are lost for good.
  */
 import { resolve, sep } from 'node:path';
-import { RESERVED_LOG_PREFIX } from '../../../shared/base/limits.ts';
-import { MACHINE_LOG_PREFIX, RETENTION_LOG, STORES_LOG } from '../../../shared/machine/machines.ts';
-import { DEFAULT_STORE, isStoreLog, lastStoreIn } from '../../../shared/machine/stores.ts';
-import { SKIPPED_REVISIONS } from '../../../shared/kv/first-revision.ts';
-import { storeNumber } from '../../../shared/kv/log.ts';
-import { SynodError } from '../../../shared/base/errors.ts';
-import { UNSCANNED, WITHOUT_SCAN } from '../../../shared/replica/lmdb/scannable.ts';
-import { LOST_IDENTITY } from '../../../shared/replica/identity.ts';
-import type { ReplicaIdentity } from '../../../shared/replica/types.ts';
+import { RESERVED_LOG_PREFIX } from '#shared/base/limits.ts';
+import { MACHINE_LOG_PREFIX, RETENTION_LOG, STORES_LOG } from '#shared/machine/machines.ts';
+import { DEFAULT_STORE, isStoreLog, lastStoreIn } from '#shared/machine/stores.ts';
+import { SKIPPED_REVISIONS } from '#shared/kv/first-revision.ts';
+import { storeNumber } from '#shared/kv/log.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import { UNSCANNED, WITHOUT_SCAN } from '#shared/replica/lmdb/scannable.ts';
+import { LOST_IDENTITY } from '#shared/replica/identity.ts';
+import type { ReplicaIdentity } from '#shared/replica/types.ts';
 import { EXIT } from '../exit.ts';
-import { UsageError } from '../../../shared/base/usage.ts';
+import { UsageError } from '#shared/base/usage.ts';
 import { readLine } from '../io.ts';
 import type { Io } from '../io.ts';
-import { START_WITH } from '../../../shared/client/local-ports.ts';
+import { START_WITH } from '#shared/client/local-ports.ts';
 import { superviseChild } from './supervise-child.ts';
 import { describePlaced } from './stores.ts';
 import { parsePlan, requireEmpty } from './plan.ts';
@@ -26,8 +26,8 @@ import type { Relisted } from './relist.ts';
 import { openSource, parseDirectories } from './source.ts';
 import type { Source } from './source.ts';
 import { fillFromSource, isLocal, undoCluster, writeCluster } from './write.ts';
-import { table } from '../../../shared/ops/table.ts';
-import { shellName, shellText, showName } from '../../../shared/ops/text.ts';
+import { table } from '#shared/ops/table.ts';
+import { shellName, shellText, showName } from '#shared/ops/text.ts';
 import type { RestoreFlags } from './flags.ts';
 import type { Output } from '../output.ts';
 

@@ -5,28 +5,28 @@
  * give a stale value. A damaged row can usually still be attributed to its key in two ways: by the key name inside it,
  * and by its link to the event that it replaced.
  */
-import { copyOf } from '../../../shared/base/bytes.ts';
-import { SynodError } from '../../../shared/base/errors.ts';
-import { decodeText } from '../../../shared/base/text.ts';
-import { ALL_KEYS, keyToBytes, keyToText } from '../../../shared/kv/bounds.ts';
-import { decodeEvent, isBefore, placeIn } from '../../../shared/kv/events.ts';
-import type { Event, KeyState, Place } from '../../../shared/kv/events.ts';
-import { Generation } from '../../../shared/kv/generation.ts';
-import { decodeHead, newHead } from '../../../shared/kv/head.ts';
-import type { Head } from '../../../shared/kv/head.ts';
-import { keyValueOf } from '../../../shared/kv/key-values.ts';
-import { COMMON, generationIn, KIND, kindIn, REST_AT } from '../../../shared/kv/rows.ts';
-import type { Recorded } from '../../../shared/kv/snapshot.ts';
-import { RowSum, STORE_SUM } from '../../../shared/machine/row-sum.ts';
-import { checksumIn, isIntact, unseal } from '../../../shared/replica/checksums.ts';
-import { KINDS, logInKey, PREFIX_BYTES } from '../../../shared/replica/keys.ts';
-import type { OfflineDisk } from '../../../shared/replica/lmdb/offline.ts';
-import type { Progress } from '../../../shared/replica/progress.ts';
-import { Rows } from '../../../shared/replica/rows.ts';
-import { ReplicaStoreRows } from '../../../shared/replica/store-rows.ts';
-import type { Role, User } from '../../../shared/wire/gen-store/etcd/auth.ts';
-import { showName } from '../../../shared/ops/text.ts';
-import { leaseText } from '../../../shared/ops/values.ts';
+import { copyOf } from '#shared/base/bytes.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import { decodeText } from '#shared/base/text.ts';
+import { ALL_KEYS, keyToBytes, keyToText } from '#shared/kv/bounds.ts';
+import { decodeEvent, isBefore, placeIn } from '#shared/kv/events.ts';
+import type { Event, KeyState, Place } from '#shared/kv/events.ts';
+import { Generation } from '#shared/kv/generation.ts';
+import { decodeHead, newHead } from '#shared/kv/head.ts';
+import type { Head } from '#shared/kv/head.ts';
+import { keyValueOf } from '#shared/kv/key-values.ts';
+import { COMMON, generationIn, KIND, kindIn, REST_AT } from '#shared/kv/rows.ts';
+import type { Recorded } from '#shared/kv/snapshot.ts';
+import { RowSum, STORE_SUM } from '#shared/machine/row-sum.ts';
+import { checksumIn, isIntact, unseal } from '#shared/replica/checksums.ts';
+import { KINDS, logInKey, PREFIX_BYTES } from '#shared/replica/keys.ts';
+import type { OfflineDisk } from '#shared/replica/lmdb/offline.ts';
+import type { Progress } from '#shared/replica/progress.ts';
+import { Rows } from '#shared/replica/rows.ts';
+import { ReplicaStoreRows } from '#shared/replica/store-rows.ts';
+import type { Role, User } from '#shared/wire/gen-store/etcd/auth.ts';
+import { showName } from '#shared/ops/text.ts';
+import { leaseText } from '#shared/ops/values.ts';
 import { showKey } from '../store/shown.ts';
 import { DAMAGED_ROW, Salvaged } from './salvaged.ts';
 

@@ -1,9 +1,9 @@
 /** The result of salvaging a damaged store, common to the current and the old storage layout. */
-import { decodeText } from '../../../shared/base/text.ts';
-import type { Recorded } from '../../../shared/kv/snapshot.ts';
-import { ROOT } from '../../../shared/kv/users.ts';
-import type { User } from '../../../shared/wire/gen-store/etcd/auth.ts';
-import { showName } from '../../../shared/ops/text.ts';
+import { decodeText } from '#shared/base/text.ts';
+import type { Recorded } from '#shared/kv/snapshot.ts';
+import { ROOT } from '#shared/kv/users.ts';
+import type { User } from '#shared/wire/gen-store/etcd/auth.ts';
+import { showName } from '#shared/ops/text.ts';
 
 export interface Skipped {
   readonly kind: 'key' | 'change' | 'lease' | 'role' | 'user' | 'grant';

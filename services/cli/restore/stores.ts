@@ -2,14 +2,14 @@
  * The properties of a store that a restore preserves besides its log: its limits, its privacy and its group of learners
  * (R19).
  */
-import { storeLog } from '../../../shared/kv/log.ts';
-import { decodeJson, encodeJson } from '../../../shared/machine/json.ts';
-import { STORES_LOG } from '../../../shared/machine/machines.ts';
-import { DEFAULT_STORE, stores as storesMachine } from '../../../shared/machine/stores.ts';
-import type { StoreEntry, StoreLimits, StorePrivacy, StoresList } from '../../../shared/machine/stores.ts';
-import { DEFAULT_GROUP, groupsOf } from '../../../shared/membership/groups.ts';
-import type { Placement } from '../../../shared/membership/groups.ts';
-import type { Replica } from '../../../shared/replica/replica.ts';
+import { storeLog } from '#shared/kv/log.ts';
+import { decodeJson, encodeJson } from '#shared/machine/json.ts';
+import { STORES_LOG } from '#shared/machine/machines.ts';
+import { DEFAULT_STORE, stores as storesMachine } from '#shared/machine/stores.ts';
+import type { StoreEntry, StoreLimits, StorePrivacy, StoresList } from '#shared/machine/stores.ts';
+import { DEFAULT_GROUP, groupsOf } from '#shared/membership/groups.ts';
+import type { Placement } from '#shared/membership/groups.ts';
+import type { Replica } from '#shared/replica/replica.ts';
 
 export type NamedStore = Pick<StoreEntry, 'name' | 'number'>;
 

@@ -2,8 +2,8 @@
  * Waits for a child process that reads a learner's data directory, and cleans up and explains the cause if a signal
  * kills it.
  */
-import { SynodError } from '../../../shared/base/errors.ts';
-import { blamesMemory, heapLimit } from '../../../shared/process/heap.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import { blamesMemory, heapLimit } from '#shared/process/heap.ts';
 import { EXIT, nothingDone, PartialError } from '../exit.ts';
 import type { ChildResult, Io } from '../io.ts';
 import { lockLearnerDirectory } from './source.ts';

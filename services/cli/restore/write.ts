@@ -5,43 +5,37 @@
 import { existsSync, readdirSync, rmdirSync, rmSync } from 'node:fs';
 import { randomBytes } from 'node:crypto';
 import { dirname, join } from 'node:path';
-import { atOnce } from '../../../shared/kv/steps.ts';
-import type { CopiedRow } from '../../../shared/replica/copies.ts';
-import { CHECKPOINT_SPACING } from '../../../shared/replica/digest.ts';
-import { KINDS } from '../../../shared/replica/keys.ts';
-import { decodeProgress, encodeProgress } from '../../../shared/replica/progress.ts';
-import { bytesEqual } from '../../../shared/base/batch.ts';
-import { SynodError, messageOf } from '../../../shared/base/errors.ts';
-import { decodeText } from '../../../shared/base/text.ts';
-import { isSystemFile } from '../../../shared/base/system-files.ts';
-import { recommendedLearners } from '../../../shared/paxos/quorum/losses.ts';
-import { quorumSystem } from '../../../shared/paxos/quorum/setting.ts';
-import { INCOMPLETE, writeConfigurations, writeRestored } from '../../../shared/journal/index.ts';
-import { decodeJson, encodeJson } from '../../../shared/machine/json.ts';
-import {
-  MACHINE_LOG_PREFIX,
-  MACHINES,
-  machinesByLog,
-  RETENTION_LOG,
-  STORES_LOG,
-} from '../../../shared/machine/machines.ts';
-import { isLimit } from '../../../shared/machine/retention.ts';
-import type { Retention } from '../../../shared/machine/retention.ts';
-import { RowSum } from '../../../shared/machine/row-sum.ts';
-import { NO_MEMBERS } from '../../../shared/membership/member-list.ts';
-import { NO_CHANGE } from '../../../shared/membership/successor.ts';
-import { newId } from '../../../shared/process/clock.ts';
-import { diskErrorText } from '../../../shared/process/disk-error.ts';
-import { openDirectoryDisk } from '../../../shared/process/disk.ts';
-import { isIncomplete, makeDirectory, replaceFile } from '../../../shared/process/files.ts';
-import { lockDirectory } from '../../../shared/process/directory-lock.ts';
-import type { DirectoryLock } from '../../../shared/process/directory-lock.ts';
-import { fillAndClose } from '../../../shared/replica/lmdb/fill.ts';
-import { isWriteFailure } from '../../../shared/replica/disk.ts';
-import { asLeftOut, openReplica } from '../../../shared/replica/lmdb/open.ts';
-import { inParts } from '../../../shared/replica/copies.ts';
-import type { Replica } from '../../../shared/replica/replica.ts';
-import type { ReplicaIdentity } from '../../../shared/replica/types.ts';
+import { atOnce } from '#shared/kv/steps.ts';
+import type { CopiedRow } from '#shared/replica/copies.ts';
+import { CHECKPOINT_SPACING } from '#shared/replica/digest.ts';
+import { KINDS } from '#shared/replica/keys.ts';
+import { decodeProgress, encodeProgress } from '#shared/replica/progress.ts';
+import { bytesEqual } from '#shared/base/batch.ts';
+import { SynodError, messageOf } from '#shared/base/errors.ts';
+import { decodeText } from '#shared/base/text.ts';
+import { isSystemFile } from '#shared/base/system-files.ts';
+import { recommendedLearners } from '#shared/paxos/quorum/losses.ts';
+import { quorumSystem } from '#shared/paxos/quorum/setting.ts';
+import { INCOMPLETE, writeConfigurations, writeRestored } from '#shared/journal/index.ts';
+import { decodeJson, encodeJson } from '#shared/machine/json.ts';
+import { MACHINE_LOG_PREFIX, MACHINES, machinesByLog, RETENTION_LOG, STORES_LOG } from '#shared/machine/machines.ts';
+import { isLimit } from '#shared/machine/retention.ts';
+import type { Retention } from '#shared/machine/retention.ts';
+import { RowSum } from '#shared/machine/row-sum.ts';
+import { NO_MEMBERS } from '#shared/membership/member-list.ts';
+import { NO_CHANGE } from '#shared/membership/successor.ts';
+import { newId } from '#shared/process/clock.ts';
+import { diskErrorText } from '#shared/process/disk-error.ts';
+import { openDirectoryDisk } from '#shared/process/disk.ts';
+import { isIncomplete, makeDirectory, replaceFile } from '#shared/process/files.ts';
+import { lockDirectory } from '#shared/process/directory-lock.ts';
+import type { DirectoryLock } from '#shared/process/directory-lock.ts';
+import { fillAndClose } from '#shared/replica/lmdb/fill.ts';
+import { isWriteFailure } from '#shared/replica/disk.ts';
+import { asLeftOut, openReplica } from '#shared/replica/lmdb/open.ts';
+import { inParts } from '#shared/replica/copies.ts';
+import type { Replica } from '#shared/replica/replica.ts';
+import type { ReplicaIdentity } from '#shared/replica/types.ts';
 import type { Io } from '../io.ts';
 import { dropLimitCommands, endsAfterDropping } from './limits.ts';
 import { endsAfterMarking, markRestored } from './mark.ts';
@@ -50,8 +44,8 @@ import type { Plan } from './plan.ts';
 import { endsWithList, RELIST, writeList } from './relist.ts';
 import { endsAfterSkipping, skipRevisions, UNSAVED_BYTES } from './revisions.ts';
 import type { Source } from './source.ts';
-import { RECORD_FILE, formatRecord } from '../../../shared/ops/directory/record.ts';
-import { shellName } from '../../../shared/ops/text.ts';
+import { RECORD_FILE, formatRecord } from '#shared/ops/directory/record.ts';
+import { shellName } from '#shared/ops/text.ts';
 
 const LOCAL_ID = /^[0-9a-f]{32}$/;
 const PART_BYTES = 1024 * 1024;

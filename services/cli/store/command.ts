@@ -7,11 +7,11 @@ import type { ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { convertProcessSignalToExitCode } from 'node:util';
-import { messageOf } from '../../../shared/base/errors.ts';
-import { TIMER_MS_MAX } from '../../../shared/process/clock.ts';
-import { UsageError } from '../../../shared/base/usage.ts';
+import { messageOf } from '#shared/base/errors.ts';
+import { TIMER_MS_MAX } from '#shared/process/clock.ts';
+import { UsageError } from '#shared/base/usage.ts';
 import type { Io } from '../io.ts';
-import type { HeldLease } from '../../../shared/client/store/held.ts';
+import type { HeldLease } from '#shared/client/store/held.ts';
 
 type Lease = Pick<HeldLease, 'lost' | 'endsAt' | 'onEndsAt'>;
 

@@ -2,15 +2,15 @@
  * Copies a complete state into a store. The state is a stream of records in the order defined by
  * proto/synod/store/v1/snapshot.proto, and can come from any source.
  */
-import { hasReason, SynodError } from '../../../shared/base/errors.ts';
-import { decodeText } from '../../../shared/base/text.ts';
-import { ClientError } from '../../../shared/client/index.ts';
-import type { StoreClient } from '../../../shared/client/store/client.ts';
-import { ROOT } from '../../../shared/kv/users.ts';
-import type { Recorded } from '../../../shared/kv/snapshot.ts';
-import { bytesText, countText } from '../../../shared/ops/text.ts';
-import type { User } from '../../../shared/wire/gen-store/etcd/auth.ts';
-import type { SnapshotOrigin } from '../../../shared/wire/gen-store/synod/store/v1/snapshot.ts';
+import { hasReason, SynodError } from '#shared/base/errors.ts';
+import { decodeText } from '#shared/base/text.ts';
+import { ClientError } from '#shared/client/index.ts';
+import type { StoreClient } from '#shared/client/store/client.ts';
+import { ROOT } from '#shared/kv/users.ts';
+import type { Recorded } from '#shared/kv/snapshot.ts';
+import { bytesText, countText } from '#shared/ops/text.ts';
+import type { User } from '#shared/wire/gen-store/etcd/auth.ts';
+import type { SnapshotOrigin } from '#shared/wire/gen-store/synod/store/v1/snapshot.ts';
 import { EXIT, INTERRUPTED, nothingDone, PartialError } from '../exit.ts';
 import { Fitting, misfitError, misfitLine } from './fitting.ts';
 import { Installer } from './installer.ts';

@@ -2,18 +2,18 @@
  * Checks records against the limits of a Synod store. It reports those that etcd can hold but Synod cannot, and counts
  * the rest.
  */
-import { SynodError } from '../../../shared/base/errors.ts';
-import { idKey } from '../../../shared/base/id-key.ts';
-import { decodeText } from '../../../shared/base/text.ts';
-import { nameOf } from '../../../shared/client/store/keys.ts';
-import { ROOT } from '../../../shared/kv/users.ts';
-import { NAME_BYTES_MAX } from '../../../shared/kv/users.ts';
-import type { Recorded } from '../../../shared/kv/snapshot.ts';
-import { GRANTS_MAX } from '../../../shared/kv/users.ts';
-import { countText, showLine } from '../../../shared/ops/text.ts';
-import { Permission_Type } from '../../../shared/wire/gen-store/etcd/auth.ts';
-import type { Permission, Role, User } from '../../../shared/wire/gen-store/etcd/auth.ts';
-import type { KeyValue } from '../../../shared/wire/gen-store/etcd/kv.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import { idKey } from '#shared/base/id-key.ts';
+import { decodeText } from '#shared/base/text.ts';
+import { nameOf } from '#shared/client/store/keys.ts';
+import { ROOT } from '#shared/kv/users.ts';
+import { NAME_BYTES_MAX } from '#shared/kv/users.ts';
+import type { Recorded } from '#shared/kv/snapshot.ts';
+import { GRANTS_MAX } from '#shared/kv/users.ts';
+import { countText, showLine } from '#shared/ops/text.ts';
+import { Permission_Type } from '#shared/wire/gen-store/etcd/auth.ts';
+import type { Permission, Role, User } from '#shared/wire/gen-store/etcd/auth.ts';
+import type { KeyValue } from '#shared/wire/gen-store/etcd/kv.ts';
 import { showKey } from './shown.ts';
 
 /** Maximum combined size of a key and its value, the same as in etcd with default settings. */

@@ -3,22 +3,22 @@
  * agree on.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { DEFAULT_TIMING } from '../../../shared/base/timing.ts';
-import { messageOf, SynodError } from '../../../shared/base/errors.ts';
-import { storeLog } from '../../../shared/kv/log.ts';
-import { DEFAULT_STORE } from '../../../shared/machine/stores.ts';
-import type { StoreEntry } from '../../../shared/machine/stores.ts';
-import { DEFAULT_GROUP, groupOf } from '../../../shared/membership/groups.ts';
-import { idsOf, quorumOf } from '../../../shared/membership/configuration.ts';
-import { makeHolderRule } from '../../../shared/membership/zones.ts';
-import { ruleOfLog } from '../../../shared/paxos/acceptor/holders.ts';
-import type { HolderRule } from '../../../shared/paxos/acceptor/holders.ts';
-import type { Seen } from '../../../shared/ops/configuration/acceptors.ts';
-import { applyChange, groupOfLearner, listGroups } from '../../../shared/membership/member-list.ts';
-import type { ClusterMembers } from '../../../shared/membership/member-list.ts';
-import { acceptorsOf } from '../../../shared/ops/configuration/operator.ts';
-import { askLearners, listStores } from '../../../shared/ops/store/served.ts';
-import { readMembers } from '../../../shared/wire/codec/members.ts';
+import { DEFAULT_TIMING } from '#shared/base/timing.ts';
+import { messageOf, SynodError } from '#shared/base/errors.ts';
+import { storeLog } from '#shared/kv/log.ts';
+import { DEFAULT_STORE } from '#shared/machine/stores.ts';
+import type { StoreEntry } from '#shared/machine/stores.ts';
+import { DEFAULT_GROUP, groupOf } from '#shared/membership/groups.ts';
+import { idsOf, quorumOf } from '#shared/membership/configuration.ts';
+import { makeHolderRule } from '#shared/membership/zones.ts';
+import { ruleOfLog } from '#shared/paxos/acceptor/holders.ts';
+import type { HolderRule } from '#shared/paxos/acceptor/holders.ts';
+import type { Seen } from '#shared/ops/configuration/acceptors.ts';
+import { applyChange, groupOfLearner, listGroups } from '#shared/membership/member-list.ts';
+import type { ClusterMembers } from '#shared/membership/member-list.ts';
+import { acceptorsOf } from '#shared/ops/configuration/operator.ts';
+import { askLearners, listStores } from '#shared/ops/store/served.ts';
+import { readMembers } from '#shared/wire/codec/members.ts';
 import { withClient } from '../context.ts';
 import type { Context } from '../context.ts';
 

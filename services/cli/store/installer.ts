@@ -2,15 +2,15 @@
  * The client side of an install, which atomically replaces the contents of a Synod store
  * (proto/synod/store/v1/install.proto).
  */
-import { ClientError } from '../../../shared/client/index.ts';
-import type { Persistence, StoreClient } from '../../../shared/client/store/client.ts';
-import type { Recorded } from '../../../shared/kv/snapshot.ts';
-import type { Event } from '../../../shared/wire/gen-store/etcd/kv.ts';
-import { MaintenanceService } from '../../../shared/wire/gen-store/etcd/rpc.ts';
-import { InstallServiceService } from '../../../shared/wire/gen-store/synod/store/v1/install.ts';
-import type { InstallRequest, InstallResponse } from '../../../shared/wire/gen-store/synod/store/v1/install.ts';
-import type { SnapshotOrigin, SnapshotRecord } from '../../../shared/wire/gen-store/synod/store/v1/snapshot.ts';
-import { UsageError } from '../../../shared/base/usage.ts';
+import { ClientError } from '#shared/client/index.ts';
+import type { Persistence, StoreClient } from '#shared/client/store/client.ts';
+import type { Recorded } from '#shared/kv/snapshot.ts';
+import type { Event } from '#shared/wire/gen-store/etcd/kv.ts';
+import { MaintenanceService } from '#shared/wire/gen-store/etcd/rpc.ts';
+import { InstallServiceService } from '#shared/wire/gen-store/synod/store/v1/install.ts';
+import type { InstallRequest, InstallResponse } from '#shared/wire/gen-store/synod/store/v1/install.ts';
+import type { SnapshotOrigin, SnapshotRecord } from '#shared/wire/gen-store/synod/store/v1/snapshot.ts';
+import { UsageError } from '#shared/base/usage.ts';
 
 /** Maximum size of one part of an install. A single larger record is sent as a part of its own. */
 const PART_BYTES = 1024 * 1024;

@@ -1,8 +1,8 @@
 /** Builds the context of a store command from the flags and the environment. */
-import { withStore } from '../../../shared/client/store/client.ts';
-import type { StoreClient, StorePlace } from '../../../shared/client/store/client.ts';
-import { locateStore } from '../../../shared/ops/locate.ts';
-import { parseUser } from '../../../shared/ops/store/place.ts';
+import { withStore } from '#shared/client/store/client.ts';
+import type { StoreClient, StorePlace } from '#shared/client/store/client.ts';
+import { locateStore } from '#shared/ops/locate.ts';
+import { parseUser } from '#shared/ops/store/place.ts';
 import { timeoutOf } from '../context.ts';
 import type { CommonOptions } from '../context.ts';
 import type { Io } from '../io.ts';

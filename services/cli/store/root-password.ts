@@ -4,12 +4,12 @@
  */
 import { readFile } from 'node:fs/promises';
 import { buffer } from 'node:stream/consumers';
-import { messageOf } from '../../../shared/base/errors.ts';
-import { decodeFile } from '../../../shared/base/text.ts';
-import type { StorePlace } from '../../../shared/client/store/client.ts';
-import { PASSWORD_BYTES_MAX } from '../../../shared/kv/passwords.ts';
-import { ROOT } from '../../../shared/kv/users.ts';
-import { UsageError } from '../../../shared/base/usage.ts';
+import { messageOf } from '#shared/base/errors.ts';
+import { decodeFile } from '#shared/base/text.ts';
+import type { StorePlace } from '#shared/client/store/client.ts';
+import { PASSWORD_BYTES_MAX } from '#shared/kv/passwords.ts';
+import { ROOT } from '#shared/kv/users.ts';
+import { UsageError } from '#shared/base/usage.ts';
 import type { Io } from '../io.ts';
 
 const WHY = 'the source had login on, and its passwords cannot be copied';

@@ -1,19 +1,11 @@
 /** Parses keys and values from the command line, and formats them for output. */
-import { UsageError } from '../../../shared/base/usage.ts';
+import { UsageError } from '#shared/base/usage.ts';
 import { pendingSignals } from '../io.ts';
 import type { Io } from '../io.ts';
-import {
-  bytesOfFile,
-  jsonValue,
-  leaseText,
-  parseValue,
-  showValue,
-  textAt,
-  textOf,
-} from '../../../shared/ops/values.ts';
-import type { KeyValue } from '../../../shared/wire/gen-store/etcd/kv.ts';
-import type { Author } from '../../../shared/ops/store/changes.ts';
-import { showLine, showName } from '../../../shared/ops/text.ts';
+import { bytesOfFile, jsonValue, leaseText, parseValue, showValue, textAt, textOf } from '#shared/ops/values.ts';
+import type { KeyValue } from '#shared/wire/gen-store/etcd/kv.ts';
+import type { Author } from '#shared/ops/store/changes.ts';
+import { showLine, showName } from '#shared/ops/text.ts';
 import { syntax } from '../flags.ts';
 import type { FlagsOf } from '../flags.ts';
 

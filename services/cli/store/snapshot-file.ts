@@ -10,9 +10,9 @@ import { dirname, join, resolve } from 'node:path';
 import { Readable } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { messageOf, SynodError } from '../../../shared/base/errors.ts';
-import { messagesOf } from '../../../shared/client/errors.ts';
-import { ByteWriter } from '../../../shared/machine/bytes.ts';
+import { messageOf, SynodError } from '#shared/base/errors.ts';
+import { messagesOf } from '#shared/client/errors.ts';
+import { ByteWriter } from '#shared/machine/bytes.ts';
 import {
   CHECKSUM_BYTES,
   isWhole,
@@ -20,15 +20,15 @@ import {
   SNAPSHOT_START,
   SnapshotReader,
   writeRecord,
-} from '../../../shared/kv/snapshot.ts';
-import type { Recorded } from '../../../shared/kv/snapshot.ts';
-import { MaintenanceService } from '../../../shared/wire/gen-store/etcd/rpc.ts';
-import type { SnapshotResponse } from '../../../shared/wire/gen-store/etcd/rpc.ts';
-import { replaceFileWith } from '../../../shared/process/files.ts';
-import { UsageError } from '../../../shared/base/usage.ts';
+} from '#shared/kv/snapshot.ts';
+import type { Recorded } from '#shared/kv/snapshot.ts';
+import { MaintenanceService } from '#shared/wire/gen-store/etcd/rpc.ts';
+import type { SnapshotResponse } from '#shared/wire/gen-store/etcd/rpc.ts';
+import { replaceFileWith } from '#shared/process/files.ts';
+import { UsageError } from '#shared/base/usage.ts';
 import { PartialError } from '../exit.ts';
 import type { Io } from '../io.ts';
-import type { StoreClient } from '../../../shared/client/store/client.ts';
+import type { StoreClient } from '#shared/client/store/client.ts';
 import { isBbolt } from './etcd-file/bbolt.ts';
 import type { Source } from './etcd-file/bbolt-reader.ts';
 import { withEtcdRecords } from './etcd-file/read.ts';

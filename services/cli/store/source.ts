@@ -1,8 +1,8 @@
 /** Reads a running Synod store or etcd as snapshot records, with all keys as of one revision. Used by `import`. */
-import { hasReason } from '../../../shared/base/errors.ts';
-import { idKey } from '../../../shared/base/id-key.ts';
-import { ClientError } from '../../../shared/client/index.ts';
-import type { Recorded } from '../../../shared/kv/snapshot.ts';
+import { hasReason } from '#shared/base/errors.ts';
+import { idKey } from '#shared/base/id-key.ts';
+import { ClientError } from '#shared/client/index.ts';
+import type { Recorded } from '#shared/kv/snapshot.ts';
 import {
   AuthService,
   ClusterService,
@@ -10,10 +10,10 @@ import {
   LeaseService,
   MaintenanceService,
   RangeRequest,
-} from '../../../shared/wire/gen-store/etcd/rpc.ts';
-import type { AuthStatusResponse } from '../../../shared/wire/gen-store/etcd/rpc.ts';
-import type { StoreClient } from '../../../shared/client/store/client.ts';
-import { ALL_KEYS, readPages } from '../../../shared/client/store/keys.ts';
+} from '#shared/wire/gen-store/etcd/rpc.ts';
+import type { AuthStatusResponse } from '#shared/wire/gen-store/etcd/rpc.ts';
+import type { StoreClient } from '#shared/client/store/client.ts';
+import { ALL_KEYS, readPages } from '#shared/client/store/keys.ts';
 
 /** Maximum number of concurrent LeaseTimeToLive requests. */
 export const LEASES_AT_ONCE = 50;

@@ -5,12 +5,12 @@ import {
   DeleteRangeRequest,
   PutRequest,
   RangeRequest,
-} from '../../../shared/wire/gen-store/etcd/rpc.ts';
-import type { Compare, RequestOp } from '../../../shared/wire/gen-store/etcd/rpc.ts';
+} from '#shared/wire/gen-store/etcd/rpc.ts';
+import type { Compare, RequestOp } from '#shared/wire/gen-store/etcd/rpc.ts';
 import { parseNumber } from '../parse.ts';
-import { UsageError } from '../../../shared/base/usage.ts';
-import { spanOf } from '../../../shared/client/store/keys.ts';
-import { readLease } from '../../../shared/ops/values.ts';
+import { UsageError } from '#shared/base/usage.ts';
+import { spanOf } from '#shared/client/store/keys.ts';
+import { readLease } from '#shared/ops/values.ts';
 import { readBytes, readKey } from './shown.ts';
 import type { Form } from './shown.ts';
 

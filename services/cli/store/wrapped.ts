@@ -2,7 +2,7 @@
  * Recognizes snapshots that a backup tool has compressed, archived or encrypted, so that the error can say how to
  * unpack them.
  */
-import { SynodError } from '../../../shared/base/errors.ts';
+import { SynodError } from '#shared/base/errors.ts';
 
 const WRAPPINGS: readonly (readonly [at: number, signature: string, what: string, remedy: string])[] = [
   [0, '\x1f\x8b', 'compressed with gzip', 'unpack it with gunzip'],

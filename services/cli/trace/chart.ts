@@ -1,6 +1,6 @@
 /** Draws a message sequence chart in a terminal. Time runs downward, and each member has a vertical lane. */
-import type { Row } from '../../../shared/ops/trace/rows.ts';
-import type { Part } from '../../../shared/ops/trace/words.ts';
+import type { Row } from '#shared/ops/trace/rows.ts';
+import type { Part } from '#shared/ops/trace/words.ts';
 import { wrapWords } from './wrap.ts';
 
 /** The width of one lane and of the time column, in terminal columns. */

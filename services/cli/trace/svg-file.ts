@@ -1,9 +1,9 @@
 /** Validates and writes the output file of `--svg`. */
 import { appendFileSync, closeSync, constants, openSync, rmSync, statSync, writeSync } from 'node:fs';
-import { messageOf } from '../../../shared/base/errors.ts';
-import { isThere } from '../../../shared/process/files.ts';
-import { showName } from '../../../shared/ops/text.ts';
-import { UsageError } from '../../../shared/base/usage.ts';
+import { messageOf } from '#shared/base/errors.ts';
+import { isThere } from '#shared/process/files.ts';
+import { showName } from '#shared/ops/text.ts';
+import { UsageError } from '#shared/base/usage.ts';
 import { EXIT, PartialError } from '../exit.ts';
 
 /**

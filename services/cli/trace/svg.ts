@@ -3,9 +3,9 @@
  * runs downward, and each member has a vertical lane. The text of each row is to the right of the lanes, so it covers
  * no arrow.
  */
-import { showLine } from '../../../shared/ops/text.ts';
-import type { Row, Scene, Step } from '../../../shared/ops/trace/rows.ts';
-import type { Part } from '../../../shared/ops/trace/words.ts';
+import { showLine } from '#shared/ops/text.ts';
+import type { Row, Scene, Step } from '#shared/ops/trace/rows.ts';
+import type { Part } from '#shared/ops/trace/words.ts';
 import { wrapWords } from './wrap.ts';
 
 export interface SvgOptions {

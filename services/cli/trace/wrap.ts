@@ -1,4 +1,4 @@
-import { columnsOf, showLine } from '../../../shared/ops/text.ts';
+import { columnsOf, showLine } from '#shared/ops/text.ts';
 
 /**
  * Wraps text into lines of at most `width` columns. Lines after the first are shorter by `indent`. A word is split only

@@ -1,5 +1,5 @@
 /** The flags of `synodctl kv undo`. */
-import type { Point } from '../../../shared/backup/route.ts';
+import type { Point } from '#shared/backup/route.ts';
 import { BACKUP_KEY_FLAG } from '../backup/flags.ts';
 import { syntax } from '../flags.ts';
 import type { FlagsOf } from '../flags.ts';

@@ -1,12 +1,12 @@
 /** Reads the keys that a store had at a past time or revision from a backup, for `kv undo`. */
-import type { Point } from '../../../shared/backup/route.ts';
-import { logOfStore, withStoreAt } from '../../../shared/backup/store-at.ts';
-import { SynodError } from '../../../shared/base/errors.ts';
-import type { Span } from '../../../shared/client/store/keys.ts';
-import { storeIdOf } from '../../../shared/host/store-ids.ts';
-import { boundsOf } from '../../../shared/kv/bounds.ts';
-import { storeNumber } from '../../../shared/kv/log.ts';
-import { isoTime } from '../../../shared/backup/catalog.ts';
+import type { Point } from '#shared/backup/route.ts';
+import { logOfStore, withStoreAt } from '#shared/backup/store-at.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import type { Span } from '#shared/client/store/keys.ts';
+import { storeIdOf } from '#shared/host/store-ids.ts';
+import { boundsOf } from '#shared/kv/bounds.ts';
+import { storeNumber } from '#shared/kv/log.ts';
+import { isoTime } from '#shared/backup/catalog.ts';
 import { withCatalog, prepareReplay } from '../backup/run.ts';
 import type { Keys } from './plan.ts';
 import type { UndoFlags } from './flags.ts';

@@ -1,13 +1,13 @@
 /** Reads past keys and revisions from the history of a running store, for `kv undo`. */
-import { hasReason, SynodError } from '../../../shared/base/errors.ts';
-import type { StoreClient } from '../../../shared/client/store/client.ts';
-import { readPages } from '../../../shared/client/store/keys.ts';
-import type { Span } from '../../../shared/client/store/keys.ts';
-import { watch } from '../../../shared/client/store/watching.ts';
-import { keyToText } from '../../../shared/kv/bounds.ts';
-import { visitRevisionsSince } from '../../../shared/ops/store/changes.ts';
-import { timeText } from '../../../shared/ops/text.ts';
-import type { KeyValue } from '../../../shared/wire/gen-store/etcd/kv.ts';
+import { hasReason, SynodError } from '#shared/base/errors.ts';
+import type { StoreClient } from '#shared/client/store/client.ts';
+import { readPages } from '#shared/client/store/keys.ts';
+import type { Span } from '#shared/client/store/keys.ts';
+import { watch } from '#shared/client/store/watching.ts';
+import { keyToText } from '#shared/kv/bounds.ts';
+import { visitRevisionsSince } from '#shared/ops/store/changes.ts';
+import { timeText } from '#shared/ops/text.ts';
+import type { KeyValue } from '#shared/wire/gen-store/etcd/kv.ts';
 
 export async function* keysAt(
   client: StoreClient,

@@ -2,12 +2,12 @@
  * Computes the writes that return keys to a past state, by comparing two sorted streams of keys: the past and the
  * present.
  */
-import { bytesEqual, compareBytes } from '../../../shared/base/batch.ts';
-import type { StoreClient } from '../../../shared/client/store/client.ts';
-import { keyToText } from '../../../shared/kv/bounds.ts';
-import { encoded } from '../../../shared/wire/encoded.ts';
-import { KeyValue } from '../../../shared/wire/gen-store/etcd/kv.ts';
-import { LeaseService } from '../../../shared/wire/gen-store/etcd/rpc.ts';
+import { bytesEqual, compareBytes } from '#shared/base/batch.ts';
+import type { StoreClient } from '#shared/client/store/client.ts';
+import { keyToText } from '#shared/kv/bounds.ts';
+import { encoded } from '#shared/wire/encoded.ts';
+import { KeyValue } from '#shared/wire/gen-store/etcd/kv.ts';
+import { LeaseService } from '#shared/wire/gen-store/etcd/rpc.ts';
 
 /** A stream of keys, sorted by their bytes. */
 export type Keys = AsyncIterable<KeyValue> | Iterable<KeyValue>;

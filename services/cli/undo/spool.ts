@@ -7,8 +7,8 @@ import { open, unlink } from 'node:fs/promises';
 import type { FileHandle } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { messageOf, SynodError } from '../../../shared/base/errors.ts';
-import { TxnRequest } from '../../../shared/wire/gen-store/etcd/rpc.ts';
+import { messageOf, SynodError } from '#shared/base/errors.ts';
+import { TxnRequest } from '#shared/wire/gen-store/etcd/rpc.ts';
 
 const LENGTH_BYTES = 4;
 

@@ -1,8 +1,8 @@
 /** Performs the writes of an undo. Each write is conditional on its key being unchanged since the plan was shown. */
-import { hasReason } from '../../../shared/base/errors.ts';
-import type { StoreClient } from '../../../shared/client/store/client.ts';
-import { isTooLarge } from '../../../shared/client/store/keys.ts';
-import * as rpc from '../../../shared/wire/gen-store/etcd/rpc.ts';
+import { hasReason } from '#shared/base/errors.ts';
+import type { StoreClient } from '#shared/client/store/client.ts';
+import { isTooLarge } from '#shared/client/store/keys.ts';
+import * as rpc from '#shared/wire/gen-store/etcd/rpc.ts';
 import type { Step } from './plan.ts';
 
 /** Why a key was not written. */

@@ -1,6 +1,6 @@
 /** Texts in the language that the user has chosen. */
-import { createTranslator } from '../../../shared/base/translation.ts';
-import type { Values } from '../../../shared/base/translation.ts';
+import { createTranslator } from '#shared/base/translation.ts';
+import type { Values } from '#shared/base/translation.ts';
 import type { Text } from '../api/protocol.ts';
 import { preferred } from './preferences.ts';
 import { CHINESE } from './zh.ts';

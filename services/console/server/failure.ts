@@ -1,8 +1,8 @@
 /** R15: converts anything thrown into an error response with a code and an outcome. */
 import type { ServerResponse } from 'node:http';
-import { SynodError, messageOf, shortened } from '../../../shared/base/errors.ts';
-import type { Code, Outcome } from '../../../shared/base/errors.ts';
-import { UsageError } from '../../../shared/base/usage.ts';
+import { SynodError, messageOf, shortened } from '#shared/base/errors.ts';
+import type { Code, Outcome } from '#shared/base/errors.ts';
+import { UsageError } from '#shared/base/usage.ts';
 import { Refusal } from './guard.ts';
 
 const STATUSES: Readonly<Record<Code, number>> = {

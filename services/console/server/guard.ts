@@ -1,8 +1,8 @@
 /** Defences against other web sites. A browser lets any site send requests to any address, including loopback. */
 import type { IncomingHttpHeaders } from 'node:http';
 import { isIP } from 'node:net';
-import { SynodError, shortened } from '../../../shared/base/errors.ts';
-import type { Code } from '../../../shared/base/errors.ts';
+import { SynodError, shortened } from '#shared/base/errors.ts';
+import type { Code } from '#shared/base/errors.ts';
 
 /** Security headers that are set on every response. */
 export const HEADERS: Readonly<Record<string, string>> = {

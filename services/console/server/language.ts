@@ -1,5 +1,5 @@
 /** The translated texts of the console's server. */
-import { createTranslator } from '../../../shared/base/translation.ts';
+import { createTranslator } from '#shared/base/translation.ts';
 import { CHINESE } from './zh.ts';
 
 export const text = createTranslator(CHINESE);

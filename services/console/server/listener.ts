@@ -1,12 +1,12 @@
 /** Creates the console's HTTP or HTTPS listener, and sets up client certificates for its users. */
 import type { TlsOptions, TLSSocket } from 'node:tls';
-import { SynodError } from '../../../shared/base/errors.ts';
-import { certificatesIn } from '../../../shared/ops/cert/read.ts';
-import { FULL_HANDSHAKES } from '../../../shared/rpc/server/handshakes.ts';
-import { HttpServer } from '../../../shared/rpc/http.ts';
-import type { HttpOptions } from '../../../shared/rpc/http.ts';
-import { Certificates } from '../../../shared/rpc/tls/certificates.ts';
-import { Identities } from '../../../shared/rpc/tls/identity.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import { certificatesIn } from '#shared/ops/cert/read.ts';
+import { FULL_HANDSHAKES } from '#shared/rpc/server/handshakes.ts';
+import { HttpServer } from '#shared/rpc/http.ts';
+import type { HttpOptions } from '#shared/rpc/http.ts';
+import { Certificates } from '#shared/rpc/tls/certificates.ts';
+import { Identities } from '#shared/rpc/tls/identity.ts';
 import type { CertifiedUsers } from './login.ts';
 import type { ConsoleContext } from './route.ts';
 

@@ -5,8 +5,8 @@
 import { createHash, randomBytes, timingSafeEqual } from 'node:crypto';
 import type { IncomingMessage } from 'node:http';
 import { TLSSocket } from 'node:tls';
-import type { Identities } from '../../../shared/rpc/tls/identity.ts';
-import { identifyBySpiffeId } from '../../../shared/rpc/tls/membership.ts';
+import type { Identities } from '#shared/rpc/tls/identity.ts';
+import { identifyBySpiffeId } from '#shared/rpc/tls/membership.ts';
 import { STORE_USER_HEADER } from '../api/protocol.ts';
 import type { Right, StoreUser } from '../api/protocol.ts';
 import { Refusal } from './guard.ts';

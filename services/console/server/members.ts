@@ -1,11 +1,11 @@
 /** Routes of the Members view: configurations, quorums, member details, and operator actions. */
 import * as z from 'zod';
-import { SynodError } from '../../../shared/base/errors.ts';
-import { DEFAULT_TIMING } from '../../../shared/base/timing.ts';
-import { parseHostPort } from '../../../shared/process/config/values.ts';
-import { ACCEPTORS_MAX } from '../../../shared/paxos/quorum/quorum.ts';
-import { readConfigurations } from '../../../shared/ops/configuration/read.ts';
-import { QUORUM_MAX } from '../../../shared/wire/codec/configuration.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import { DEFAULT_TIMING } from '#shared/base/timing.ts';
+import { parseHostPort } from '#shared/process/config/values.ts';
+import { ACCEPTORS_MAX } from '#shared/paxos/quorum/quorum.ts';
+import { readConfigurations } from '#shared/ops/configuration/read.ts';
+import { QUORUM_MAX } from '#shared/wire/codec/configuration.ts';
 import { VERBS } from '../api/members.ts';
 import type { MembersApi } from '../api/members.ts';
 import { certificateReader } from './members/certificates.ts';
@@ -16,7 +16,7 @@ import type { Facts, Survey } from './members/view.ts';
 import { quorumsOf } from './members/quorums.ts';
 import { changes } from './polled.ts';
 import type { Routes, ConsoleContext } from './route.ts';
-import { memo } from '../../../shared/process/memo.ts';
+import { memo } from '#shared/process/memo.ts';
 
 /** How long the data that a diagnosis lacks (configuration history and certificates) is cached. */
 const FACTS_MS = 2 * DEFAULT_TIMING.tickMs;

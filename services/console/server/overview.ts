@@ -1,14 +1,14 @@
 import { Readable } from 'node:stream';
 import * as z from 'zod';
 import type { OverviewApi } from '../api/overview.ts';
-import { DEFAULT_TIMING } from '../../../shared/base/timing.ts';
+import { DEFAULT_TIMING } from '#shared/base/timing.ts';
 import { StatusPoller } from './overview/poller.ts';
 import { Live } from './overview/live.ts';
 import { recordedOverview } from './overview/recorded.ts';
 import { forPage } from './overview/draw.ts';
 import { changes } from './polled.ts';
 import type { Routes, ConsoleContext } from './route.ts';
-import { memo } from '../../../shared/process/memo.ts';
+import { memo } from '#shared/process/memo.ts';
 
 const POLL_MS = DEFAULT_TIMING.tickMs / 2;
 

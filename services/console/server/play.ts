@@ -3,11 +3,11 @@
  * if nobody else disrupts the cluster.
  */
 import * as z from 'zod';
-import { SynodError, messageOf } from '../../../shared/base/errors.ts';
-import { DEFAULT_TIMING } from '../../../shared/base/timing.ts';
-import { checkCluster, DEMOS } from '../../../shared/ops/demo/demos.ts';
-import type { Demo } from '../../../shared/ops/demo/demos.ts';
-import { withPresentAcceptors } from '../../../shared/ops/gather.ts';
+import { SynodError, messageOf } from '#shared/base/errors.ts';
+import { DEFAULT_TIMING } from '#shared/base/timing.ts';
+import { checkCluster, DEMOS } from '#shared/ops/demo/demos.ts';
+import type { Demo } from '#shared/ops/demo/demos.ts';
+import { withPresentAcceptors } from '#shared/ops/gather.ts';
 import { keyOf } from '../api/overview.ts';
 import { LINK_FAULTS, MEMBER_FAULTS, TOURS } from '../api/play.ts';
 import type { PlayApi, TourOffer } from '../api/play.ts';
@@ -16,7 +16,7 @@ import { SharedPlayground } from './play/playground.ts';
 import { RunningTour } from './play/tour.ts';
 import { changes } from './polled.ts';
 import type { Call, Routes, ConsoleContext } from './route.ts';
-import { memo } from '../../../shared/process/memo.ts';
+import { memo } from '#shared/process/memo.ts';
 import { text } from './language.ts';
 
 /** How long the probe or a tour keeps running after the last page has closed. */

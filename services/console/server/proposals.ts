@@ -1,8 +1,8 @@
 /** Routes of the Proposals view, which joins the members' recent steps into the story of each proposal. */
 import * as z from 'zod';
-import { SynodError } from '../../../shared/base/errors.ts';
-import { DEFAULT_TIMING } from '../../../shared/base/timing.ts';
-import { connect } from '../../../shared/client/index.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import { DEFAULT_TIMING } from '#shared/base/timing.ts';
+import { connect } from '#shared/client/index.ts';
 import { OUTCOMES } from '../api/proposals.ts';
 import type { ProposalsApi } from '../api/proposals.ts';
 import { changes } from './polled.ts';

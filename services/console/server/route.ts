@@ -1,8 +1,8 @@
 /** The types of API routes, and of the context that the server passes to them. */
 import type { ZodType } from 'zod';
-import type { Log } from '../../../shared/base/log.ts';
-import type { Reach } from '../../../shared/ops/reach.ts';
-import type { Recording } from '../../../shared/ops/trace/recording.ts';
+import type { Log } from '#shared/base/log.ts';
+import type { Reach } from '#shared/ops/reach.ts';
+import type { Recording } from '#shared/ops/trace/recording.ts';
 import type { Act, Feed, Query, Right, Role, StoreUser } from '../api/protocol.ts';
 import type { ClusterPoll } from './overview/live.ts';
 

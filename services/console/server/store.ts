@@ -1,6 +1,6 @@
 import * as z from 'zod';
-import { SynodError } from '../../../shared/base/errors.ts';
-import type { StoreClient } from '../../../shared/client/store/client.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import type { StoreClient } from '#shared/client/store/client.ts';
 import type { StoreUser } from '../api/protocol.ts';
 import { DRAFT_FORMS, DRAFT_MAX, FORMS } from '../api/store.ts';
 import type { InStore, StoreApi, Written } from '../api/store.ts';
@@ -15,7 +15,7 @@ import { SharedClients } from './store/sharing.ts';
 import { Stores, explained } from './store/stores.ts';
 import type { OpenStore } from './store/stores.ts';
 import { followKeys, followSearch } from './store/tree.ts';
-import { memo } from '../../../shared/process/memo.ts';
+import { memo } from '#shared/process/memo.ts';
 
 /** Keys need no length limit here, because the size of the request is limited. */
 const part = z.string();

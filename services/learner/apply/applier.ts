@@ -2,20 +2,20 @@
  * Connects the Paxos learner with the replica. Chosen values wait in a queue for each log, and the scheduler takes the logs round
  * robin, so a command that takes long holds up only its own log.
  */
-import { SynodError } from '../../../shared/base/errors.ts';
-import { Fifo } from '../../../shared/base/fifo.ts';
-import { RESERVED_LOG_PREFIX } from '../../../shared/base/limits.ts';
-import { RETENTION_LOG, STORES_LOG } from '../../../shared/machine/machines.ts';
-import { isStoreLog } from '../../../shared/machine/stores.ts';
-import type { Learner } from '../../../shared/paxos/learner.ts';
-import type { LearnerEffect, LearnerEvent } from '../../../shared/paxos/learner-events.ts';
-import type { ToLearner, Votes } from '../../../shared/paxos/messages.ts';
-import type { Clock, Random } from '../../../shared/base/clock.ts';
-import type { Replica } from '../../../shared/replica/replica.ts';
-import type { ChosenBatch } from '../../../shared/replica/types.ts';
-import type { Lane, Scheduler } from '../../../shared/base/scheduler.ts';
-import { Inbox } from '../../../shared/base/inbox.ts';
-import { traced } from '../../../shared/trace/role-trace.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import { Fifo } from '#shared/base/fifo.ts';
+import { RESERVED_LOG_PREFIX } from '#shared/base/limits.ts';
+import { RETENTION_LOG, STORES_LOG } from '#shared/machine/machines.ts';
+import { isStoreLog } from '#shared/machine/stores.ts';
+import type { Learner } from '#shared/paxos/learner.ts';
+import type { LearnerEffect, LearnerEvent } from '#shared/paxos/learner-events.ts';
+import type { ToLearner, Votes } from '#shared/paxos/messages.ts';
+import type { Clock, Random } from '#shared/base/clock.ts';
+import type { Replica } from '#shared/replica/replica.ts';
+import type { ChosenBatch } from '#shared/replica/types.ts';
+import type { Lane, Scheduler } from '#shared/base/scheduler.ts';
+import { Inbox } from '#shared/base/inbox.ts';
+import { traced } from '#shared/trace/role-trace.ts';
 import type { LearnerTrace } from '../trace.ts';
 import { NO_SPACE } from './backlog.ts';
 import type { Backlog } from './backlog.ts';

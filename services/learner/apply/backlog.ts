@@ -2,12 +2,12 @@
  * Bounds the memory of values that are chosen but not yet saved (R14), and keeps any one log from taking all of it. For
  * a log without room, the learner drops new votes, remembers that their slots exist, and fetches them later.
  */
-import type { Clock } from '../../../shared/base/clock.ts';
-import { RESERVED_LOG_PREFIX } from '../../../shared/base/limits.ts';
-import type { Log } from '../../../shared/base/log.ts';
-import { Shortage } from '../../../shared/base/shortage.ts';
-import { RETENTION_LOG } from '../../../shared/machine/machines.ts';
-import type { Replica } from '../../../shared/replica/replica.ts';
+import type { Clock } from '#shared/base/clock.ts';
+import { RESERVED_LOG_PREFIX } from '#shared/base/limits.ts';
+import type { Log } from '#shared/base/log.ts';
+import { Shortage } from '#shared/base/shortage.ts';
+import { RETENTION_LOG } from '#shared/machine/machines.ts';
+import type { Replica } from '#shared/replica/replica.ts';
 import type { FollowedLogs } from '../followed-logs.ts';
 
 /** The message for a large log without a state machine that is paused because the disk is nearly full. */

@@ -1,9 +1,9 @@
 /** Background work on a learner's disk: saving applied changes, and periodically scanning all rows for damage. */
-import type { Clock } from '../../../shared/base/clock.ts';
-import type { Scheduler } from '../../../shared/base/scheduler.ts';
-import { beatOf } from '../../../shared/base/ticker.ts';
-import type { Timing } from '../../../shared/base/timing.ts';
-import type { Replica } from '../../../shared/replica/replica.ts';
+import type { Clock } from '#shared/base/clock.ts';
+import type { Scheduler } from '#shared/base/scheduler.ts';
+import { beatOf } from '#shared/base/ticker.ts';
+import type { Timing } from '#shared/base/timing.ts';
+import type { Replica } from '#shared/replica/replica.ts';
 
 /** Maximum number of obsolete rows deleted before one save. */
 export const SWEPT_ROWS = 4_000;

@@ -7,12 +7,12 @@
  * the log from it. Without a majority the right state is unknown, so every learner that sees a difference stops that
  * log. Other logs continue.
  */
-import { toHex } from '../../../shared/machine/bytes.ts';
-import { isStoreLog } from '../../../shared/machine/stores.ts';
-import { bytesEqual } from '../../../shared/base/batch.ts';
-import { copyOf } from '../../../shared/base/bytes.ts';
-import { CHECKPOINT_SPACING } from '../../../shared/replica/digest.ts';
-import type { Stopped } from '../../../shared/replica/types.ts';
+import { toHex } from '#shared/machine/bytes.ts';
+import { isStoreLog } from '#shared/machine/stores.ts';
+import { bytesEqual } from '#shared/base/batch.ts';
+import { copyOf } from '#shared/base/bytes.ts';
+import { CHECKPOINT_SPACING } from '#shared/replica/digest.ts';
+import type { Stopped } from '#shared/replica/types.ts';
 
 /** The verdict on one log whose digests differ. */
 export type Verdict =

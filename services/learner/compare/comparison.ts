@@ -3,12 +3,12 @@
  * in which it changed, and once more when it becomes idle. Idle logs are reported round robin, and all logs when a
  * stream opens.
  */
-import { bytesEqual } from '../../../shared/base/batch.ts';
-import type { Scheduler } from '../../../shared/base/scheduler.ts';
-import type { Replica } from '../../../shared/replica/replica.ts';
-import type { LogProgress } from '../../../shared/replica/types.ts';
-import { logName, refuse, whole } from '../../../shared/wire/codec/fields.ts';
-import type { Digest, Learned } from '../../../shared/wire/gen/synod/v1/learner.ts';
+import { bytesEqual } from '#shared/base/batch.ts';
+import type { Scheduler } from '#shared/base/scheduler.ts';
+import type { Replica } from '#shared/replica/replica.ts';
+import type { LogProgress } from '#shared/replica/types.ts';
+import { logName, refuse, whole } from '#shared/wire/codec/fields.ts';
+import type { Digest, Learned } from '#shared/wire/gen/synod/v1/learner.ts';
 import type { Agreement, Divergence } from './agreement.ts';
 import type { FollowedLogs } from '../followed-logs.ts';
 import type { Placement } from '../placement.ts';

@@ -2,10 +2,10 @@
  * Tracks the state machine versions of all learners, so that no command is proposed that one of them could not apply
  * (R11).
  */
-import { SynodError } from '../../../shared/base/errors.ts';
-import { STORE_MACHINE } from '../../../shared/kv/command.ts';
-import { machineLog } from '../../../shared/machine/machines.ts';
-import type { StateMachine } from '../../../shared/machine/state-machine.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import { STORE_MACHINE } from '#shared/kv/command.ts';
+import { machineLog } from '#shared/machine/machines.ts';
+import type { StateMachine } from '#shared/machine/state-machine.ts';
 import type { LearnerNode } from '../node.ts';
 
 /**

@@ -2,10 +2,10 @@
  * Decides when a log is copied, and from which learner; `receive.ts` receives the copy. Copies let a learner catch up
  * on slots that the acceptors have trimmed, repair damage, and adopt the majority's state after a digest mismatch.
  */
-import { messageOf, SynodError } from '../../../shared/base/errors.ts';
-import type { Log } from '../../../shared/base/log.ts';
-import { Parts } from '../../../shared/replica/parts.ts';
-import type { Copy, CopyQuery } from '../../../shared/replica/parts.ts';
+import { messageOf, SynodError } from '#shared/base/errors.ts';
+import type { Log } from '#shared/base/log.ts';
+import { Parts } from '#shared/replica/parts.ts';
+import type { Copy, CopyQuery } from '#shared/replica/parts.ts';
 import type { CopyAttempts, FollowedLog } from '../followed-log.ts';
 import { receiveBatches, receiveRows } from './receive.ts';
 import type { ReceivingNode } from './receive.ts';

@@ -3,9 +3,9 @@
  * lacks values that the acceptors have trimmed, until a copy is on disk. A missing log is *lost* once it is certain
  * that no learner can supply it (R10).
  */
-import { MACHINE_LOG_PREFIX } from '../../../shared/machine/machines.ts';
-import type { Learner } from '../../../shared/paxos/learner.ts';
-import type { Replica } from '../../../shared/replica/replica.ts';
+import { MACHINE_LOG_PREFIX } from '#shared/machine/machines.ts';
+import type { Learner } from '#shared/paxos/learner.ts';
+import type { Replica } from '#shared/replica/replica.ts';
 import type { Agreement } from '../compare/agreement.ts';
 import type { FollowedLogs } from '../followed-logs.ts';
 import type { Copier } from './copier.ts';

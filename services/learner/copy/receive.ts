@@ -3,16 +3,16 @@
  * learner treats as if it had counted their votes. Otherwise the whole log arrives as rows, and replaces the local one
  * once its digest is verified.
  */
-import { SynodError } from '../../../shared/base/errors.ts';
-import type { Scheduler } from '../../../shared/base/scheduler.ts';
-import type { Learner } from '../../../shared/paxos/learner.ts';
-import type { CopyIn } from '../../../shared/replica/copies.ts';
-import { endedError } from '../../../shared/replica/damage.ts';
-import type { Hash } from '../../../shared/replica/digest.ts';
-import { readChosen } from '../../../shared/replica/parts.ts';
-import type { Parts } from '../../../shared/replica/parts.ts';
-import type { Replica } from '../../../shared/replica/replica.ts';
-import type { CatchUpHeader } from '../../../shared/wire/gen/synod/v1/learner.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import type { Scheduler } from '#shared/base/scheduler.ts';
+import type { Learner } from '#shared/paxos/learner.ts';
+import type { CopyIn } from '#shared/replica/copies.ts';
+import { endedError } from '#shared/replica/damage.ts';
+import type { Hash } from '#shared/replica/digest.ts';
+import { readChosen } from '#shared/replica/parts.ts';
+import type { Parts } from '#shared/replica/parts.ts';
+import type { Replica } from '#shared/replica/replica.ts';
+import type { CatchUpHeader } from '#shared/wire/gen/synod/v1/learner.ts';
 import type { Applier } from '../apply/applier.ts';
 import { NO_SPACE } from '../apply/backlog.ts';
 import { SWEPT_ROWS } from '../apply/disk.ts';

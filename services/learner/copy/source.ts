@@ -2,16 +2,16 @@
  * Sends copies of logs to other learners and to backups, as chosen batches or as rows. `receive.ts` is the receiving
  * side.
  */
-import type { Clock } from '../../../shared/base/clock.ts';
-import { SynodError } from '../../../shared/base/errors.ts';
-import { MACHINE_LOG_PREFIX } from '../../../shared/machine/machines.ts';
-import { COPY_LAYOUT, inParts } from '../../../shared/replica/copies.ts';
-import type { CopyOut } from '../../../shared/replica/copies.ts';
-import { stoppedError } from '../../../shared/replica/damage.ts';
-import { addRows } from '../../../shared/replica/parts.ts';
-import type { CopyPart, CopyQuery } from '../../../shared/replica/parts.ts';
-import type { Stopped } from '../../../shared/replica/types.ts';
-import { writeBallot } from '../../../shared/wire/codec/fields.ts';
+import type { Clock } from '#shared/base/clock.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import { MACHINE_LOG_PREFIX } from '#shared/machine/machines.ts';
+import { COPY_LAYOUT, inParts } from '#shared/replica/copies.ts';
+import type { CopyOut } from '#shared/replica/copies.ts';
+import { stoppedError } from '#shared/replica/damage.ts';
+import { addRows } from '#shared/replica/parts.ts';
+import type { CopyPart, CopyQuery } from '#shared/replica/parts.ts';
+import type { Stopped } from '#shared/replica/types.ts';
+import { writeBallot } from '#shared/wire/codec/fields.ts';
 import { STALL_MS } from './receive.ts';
 import type { ReceivingNode } from './receive.ts';
 

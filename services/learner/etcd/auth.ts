@@ -1,21 +1,17 @@
 /** etcd's Auth service. Passwords are hashed here, before they enter the log. */
-import type { Change } from '../../../shared/kv/command.ts';
-import { ROOT } from '../../../shared/kv/users.ts';
+import type { Change } from '#shared/kv/command.ts';
+import { ROOT } from '#shared/kv/users.ts';
 import { hashToken, makeToken } from './logins.ts';
-import { service } from '../../../shared/rpc/methods.ts';
-import type { ServedService } from '../../../shared/rpc/methods.ts';
-import { Refusal } from '../../../shared/kv/errors.ts';
-import { Permission_Type } from '../../../shared/wire/gen-store/etcd/auth.ts';
-import { AuthService } from '../../../shared/wire/gen-store/etcd/rpc.ts';
-import type {
-  AuthenticateRequest,
-  AuthenticateResponse,
-  ResponseHeader,
-} from '../../../shared/wire/gen-store/etcd/rpc.ts';
-import { served } from '../../../shared/wire/raw.ts';
+import { service } from '#shared/rpc/methods.ts';
+import type { ServedService } from '#shared/rpc/methods.ts';
+import { Refusal } from '#shared/kv/errors.ts';
+import { Permission_Type } from '#shared/wire/gen-store/etcd/auth.ts';
+import { AuthService } from '#shared/wire/gen-store/etcd/rpc.ts';
+import type { AuthenticateRequest, AuthenticateResponse, ResponseHeader } from '#shared/wire/gen-store/etcd/rpc.ts';
+import { served } from '#shared/wire/raw.ts';
 import { givenHash } from './secrets.ts';
 import type { ServedStore } from './served-store.ts';
-import type { Call } from '../../../shared/wire/calls.ts';
+import type { Call } from '#shared/wire/calls.ts';
 
 const TOKEN_BYTES = 24;
 const EVERYTHING = { permType: Permission_Type.READWRITE, key: new Uint8Array(0), rangeEnd: Uint8Array.of(0) };

@@ -4,16 +4,16 @@
  * request never waits. Commands overlap only if they are large, or if the leader is slow or distant. If a command's
  * outcome is unknown, so is that of each request in it (R12).
  */
-import type { Clock } from '../../../shared/base/clock.ts';
-import { FairQueue } from '../../../shared/base/fair-queue.ts';
-import { LIMITS } from '../../../shared/base/limits.ts';
-import type { Outcome, Result } from '../../../shared/kv/apply.ts';
-import { countOps } from '../../../shared/kv/checks.ts';
-import { encodeRequest } from '../../../shared/kv/command.ts';
-import type { Change, EncodedRequest, Request } from '../../../shared/kv/command.ts';
-import { Refusal } from '../../../shared/kv/errors.ts';
-import type { Reader } from '../../../shared/kv/reader.ts';
-import type { Call } from '../../../shared/wire/calls.ts';
+import type { Clock } from '#shared/base/clock.ts';
+import { FairQueue } from '#shared/base/fair-queue.ts';
+import { LIMITS } from '#shared/base/limits.ts';
+import type { Outcome, Result } from '#shared/kv/apply.ts';
+import { countOps } from '#shared/kv/checks.ts';
+import { encodeRequest } from '#shared/kv/command.ts';
+import type { Change, EncodedRequest, Request } from '#shared/kv/command.ts';
+import { Refusal } from '#shared/kv/errors.ts';
+import type { Reader } from '#shared/kv/reader.ts';
+import type { Call } from '#shared/wire/calls.ts';
 import { cancelled } from './errors.ts';
 
 /** The store whose requests are batched. */

@@ -3,8 +3,8 @@
  * This class turns clients away meanwhile, because one that waited here would lose its leases although other learners
  * could serve it.
  */
-import { everyMs } from '../../../shared/base/every.ts';
-import { sleep } from '../../../shared/base/retry.ts';
+import { everyMs } from '#shared/base/every.ts';
+import { sleep } from '#shared/base/retry.ts';
 import { Unserved } from './errors.ts';
 import type { StoreNode } from './node.ts';
 

@@ -2,19 +2,19 @@
  * Synod's Changes service, which lists the keys that recent revisions changed. It reads them from the store's own
  * history.
  */
-import type { Access } from '../../../shared/kv/access.ts';
-import type { StoreState } from '../../../shared/kv/state.ts';
-import { copyOf, textOfBytes } from '../../../shared/base/bytes.ts';
-import { Refusal } from '../../../shared/kv/errors.ts';
-import type { Event, Run } from '../../../shared/kv/events.ts';
-import type { Steps } from '../../../shared/kv/steps.ts';
-import { service } from '../../../shared/rpc/methods.ts';
-import type { ServedService } from '../../../shared/rpc/methods.ts';
-import { ChangesServiceService } from '../../../shared/wire/gen-store/synod/store/v1/changes.ts';
-import type { Change, ChangesRequest, ChangesResponse } from '../../../shared/wire/gen-store/synod/store/v1/changes.ts';
-import { served } from '../../../shared/wire/raw.ts';
+import type { Access } from '#shared/kv/access.ts';
+import type { StoreState } from '#shared/kv/state.ts';
+import { copyOf, textOfBytes } from '#shared/base/bytes.ts';
+import { Refusal } from '#shared/kv/errors.ts';
+import type { Event, Run } from '#shared/kv/events.ts';
+import type { Steps } from '#shared/kv/steps.ts';
+import { service } from '#shared/rpc/methods.ts';
+import type { ServedService } from '#shared/rpc/methods.ts';
+import { ChangesServiceService } from '#shared/wire/gen-store/synod/store/v1/changes.ts';
+import type { Change, ChangesRequest, ChangesResponse } from '#shared/wire/gen-store/synod/store/v1/changes.ts';
+import { served } from '#shared/wire/raw.ts';
 import { History } from './history.ts';
-import { CHANGES_MAX, REVISIONS_MAX } from '../../../shared/kv/changes-limits.ts';
+import { CHANGES_MAX, REVISIONS_MAX } from '#shared/kv/changes-limits.ts';
 import type { ServedStore } from './served-store.ts';
 
 /** Longer keys are truncated in responses, as documented in changes.proto. */

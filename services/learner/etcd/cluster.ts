@@ -1,17 +1,17 @@
 /** etcd's Cluster service. The members of a store are the learners that serve it. */
-import type { Change } from '../../../shared/kv/command.ts';
-import type { StoreState } from '../../../shared/kv/state.ts';
-import { service } from '../../../shared/rpc/methods.ts';
-import type { ServedService } from '../../../shared/rpc/methods.ts';
-import { Refusal } from '../../../shared/kv/errors.ts';
-import { ClusterService } from '../../../shared/wire/gen-store/etcd/rpc.ts';
-import type { Member, MemberListResponse } from '../../../shared/wire/gen-store/etcd/rpc.ts';
-import { served } from '../../../shared/wire/raw.ts';
+import type { Change } from '#shared/kv/command.ts';
+import type { StoreState } from '#shared/kv/state.ts';
+import { service } from '#shared/rpc/methods.ts';
+import type { ServedService } from '#shared/rpc/methods.ts';
+import { Refusal } from '#shared/kv/errors.ts';
+import { ClusterService } from '#shared/wire/gen-store/etcd/rpc.ts';
+import type { Member, MemberListResponse } from '#shared/wire/gen-store/etcd/rpc.ts';
+import { served } from '#shared/wire/raw.ts';
 import { afterChange, noLeader } from './errors.ts';
 import { wantsLeader } from './leader-check.ts';
 import { requireUserOrOperator } from './privilege.ts';
 import type { ServedStore } from './served-store.ts';
-import type { Call } from '../../../shared/wire/calls.ts';
+import type { Call } from '#shared/wire/calls.ts';
 
 /** Maximum number of peer URLs for one member. Every member list contains all of them. */
 const URLS_MAX = 16;

@@ -1,10 +1,10 @@
 /**
  * Automatic compaction: a store's old revisions stay readable for a configured time or count, and are then compacted.
  */
-import { SynodError } from '../../../shared/base/errors.ts';
-import type { Clock } from '../../../shared/base/clock.ts';
-import { ROOT } from '../../../shared/kv/users.ts';
-import { everyMs } from '../../../shared/base/every.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import type { Clock } from '#shared/base/clock.ts';
+import { ROOT } from '#shared/kv/users.ts';
+import { everyMs } from '#shared/base/every.ts';
 import type { StoreNode } from './node.ts';
 
 /**

@@ -2,10 +2,10 @@
  * Maps Synod's errors to the exact texts that etcd clients match on. The original message is sent in this trailer, for
  * debugging.
  */
-import { SynodError } from '../../../shared/base/errors.ts';
-import { Refusal } from '../../../shared/kv/errors.ts';
-import { codeNumber, statusOf } from '../../../shared/wire/status.ts';
-import type { Status } from '../../../shared/wire/status.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import { Refusal } from '#shared/kv/errors.ts';
+import { codeNumber, statusOf } from '#shared/wire/status.ts';
+import type { Status } from '#shared/wire/status.ts';
 
 const CAUSE_TRAILER = 'synod-cause';
 

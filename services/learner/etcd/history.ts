@@ -1,9 +1,9 @@
 /** Reads the history of a store for its watches, a bounded step at a time. */
-import { isWithin } from '../../../shared/kv/bounds.ts';
-import type { Bounds } from '../../../shared/kv/bounds.ts';
-import type { Event, Events, Run } from '../../../shared/kv/events.ts';
-import { isBelow, textOfKey, withText } from '../../../shared/base/key-text.ts';
-import { partitionPoint } from '../../../shared/base/search.ts';
+import { isWithin } from '#shared/kv/bounds.ts';
+import type { Bounds } from '#shared/kv/bounds.ts';
+import type { Event, Events, Run } from '#shared/kv/events.ts';
+import { isBelow, textOfKey, withText } from '#shared/base/key-text.ts';
+import { partitionPoint } from '#shared/base/search.ts';
 
 /** A step ends after the revision in which its events reach this size. */
 const BYTES_MAX = 4 * 1024 * 1024;

@@ -2,11 +2,11 @@
  * Proposes the empty commands that a store needs when no client writes: to advance its clock so that leases expire, and
  * to sweep (delete) compacted events. Learners wait for staggered delays, so usually only the first one has to propose.
  */
-import type { Clock } from '../../../shared/base/clock.ts';
-import { Ticker } from '../../../shared/base/ticker.ts';
-import type { Timing } from '../../../shared/base/timing.ts';
-import { isSwept } from '../../../shared/kv/compaction.ts';
-import type { StoreState } from '../../../shared/kv/state.ts';
+import type { Clock } from '#shared/base/clock.ts';
+import { Ticker } from '#shared/base/ticker.ts';
+import type { Timing } from '#shared/base/timing.ts';
+import { isSwept } from '#shared/kv/compaction.ts';
+import type { StoreState } from '#shared/kv/state.ts';
 import type { Timekeeper } from './timekeeper.ts';
 
 interface Store {

@@ -2,20 +2,16 @@
  * Synod's Install service, which replaces a store's contents. Values that could differ between learners, the minimum
  * TTL and a password's hash, are fixed here before a step is proposed.
  */
-import { LIMITS } from '../../../shared/base/limits.ts';
-import { service } from '../../../shared/rpc/methods.ts';
-import type { ServedService } from '../../../shared/rpc/methods.ts';
-import { Refusal } from '../../../shared/kv/errors.ts';
-import { InstallRequest, InstallServiceService } from '../../../shared/wire/gen-store/synod/store/v1/install.ts';
-import type {
-  InstallPart,
-  InstallPublish,
-  InstallResponse,
-} from '../../../shared/wire/gen-store/synod/store/v1/install.ts';
-import { served } from '../../../shared/wire/raw.ts';
+import { LIMITS } from '#shared/base/limits.ts';
+import { service } from '#shared/rpc/methods.ts';
+import type { ServedService } from '#shared/rpc/methods.ts';
+import { Refusal } from '#shared/kv/errors.ts';
+import { InstallRequest, InstallServiceService } from '#shared/wire/gen-store/synod/store/v1/install.ts';
+import type { InstallPart, InstallPublish, InstallResponse } from '#shared/wire/gen-store/synod/store/v1/install.ts';
+import { served } from '#shared/wire/raw.ts';
 import { requireInstaller } from './privilege.ts';
 import type { ServedStore } from './served-store.ts';
-import type { Call } from '../../../shared/wire/calls.ts';
+import type { Call } from '#shared/wire/calls.ts';
 
 /**
  * Maximum size of one install step. It fits the largest key and value of a put with their revisions, and leaves room

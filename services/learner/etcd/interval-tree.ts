@@ -2,10 +2,10 @@
  * An interval tree, balanced like an AVL tree. It finds the items (watches) whose key ranges contain a given key,
  * without scanning the others.
  */
-import { compareBytes } from '../../../shared/base/batch.ts';
-import { textOfBytes } from '../../../shared/base/bytes.ts';
-import { partitionPoint } from '../../../shared/base/search.ts';
-import type { Bounds } from '../../../shared/kv/bounds.ts';
+import { compareBytes } from '#shared/base/batch.ts';
+import { textOfBytes } from '#shared/base/bytes.ts';
+import { partitionPoint } from '#shared/base/search.ts';
+import type { Bounds } from '#shared/kv/bounds.ts';
 
 type Side = 'left' | 'right';
 

@@ -2,11 +2,11 @@
  * Serves one LeaseKeepAlive stream. Renewals that arrive in the same tick become one request in the log. Requests are
  * proposed without waiting for one another, but responses and errors are sent in the order of the requests.
  */
-import { ID_BYTES, packIds } from '../../../shared/kv/leases.ts';
-import { putVarint } from '../../../shared/machine/bytes.ts';
-import type { Listener, Stream } from '../../../shared/wire/calls.ts';
-import { LeaseKeepAliveResponse, LeaseService } from '../../../shared/wire/gen-store/etcd/rpc.ts';
-import type { LeaseKeepAliveRequest, ResponseHeader } from '../../../shared/wire/gen-store/etcd/rpc.ts';
+import { ID_BYTES, packIds } from '#shared/kv/leases.ts';
+import { putVarint } from '#shared/machine/bytes.ts';
+import type { Listener, Stream } from '#shared/wire/calls.ts';
+import { LeaseKeepAliveResponse, LeaseService } from '#shared/wire/gen-store/etcd/rpc.ts';
+import type { LeaseKeepAliveRequest, ResponseHeader } from '#shared/wire/gen-store/etcd/rpc.ts';
 import type { Renewing, ServedStore } from './served-store.ts';
 
 /** Maximum number of lease ids in one request to the log. */

@@ -1,31 +1,31 @@
 /** etcd's KV service. Changes go through the store's log. Reads, and the answers to changes, come from the store at this learner. */
-import { Answer, streamRange } from '../../../shared/kv/answer.ts';
-import type { Fields } from '../../../shared/kv/answer.ts';
-import type { Result } from '../../../shared/kv/apply.ts';
-import { checkPut, checkRange, checkTxn, requireKey } from '../../../shared/kv/checks.ts';
-import type { KeyChange } from '../../../shared/kv/command.ts';
-import { isSwept } from '../../../shared/kv/compaction.ts';
-import { requireRevision } from '../../../shared/kv/limits.ts';
-import { hasFilters, isSorted } from '../../../shared/kv/range.ts';
-import type { Hold } from '../../../shared/kv/range.ts';
-import { Reader } from '../../../shared/kv/reader.ts';
-import type { StoreState } from '../../../shared/kv/state.ts';
-import type { Steps } from '../../../shared/kv/steps.ts';
-import { chooseBranch, flatten, isReadOnly } from '../../../shared/kv/txn.ts';
-import type { Branch } from '../../../shared/kv/txn.ts';
-import type { LongAnswer } from '../../../shared/kv/answer.ts';
-import { service } from '../../../shared/rpc/methods.ts';
-import type { ServedService } from '../../../shared/rpc/methods.ts';
-import { Pieces, sendPaced } from '../../../shared/wire/calls.ts';
-import type { Call, Stream } from '../../../shared/wire/calls.ts';
-import { orEncoded } from '../../../shared/wire/encoded.ts';
+import { Answer, streamRange } from '#shared/kv/answer.ts';
+import type { Fields } from '#shared/kv/answer.ts';
+import type { Result } from '#shared/kv/apply.ts';
+import { checkPut, checkRange, checkTxn, requireKey } from '#shared/kv/checks.ts';
+import type { KeyChange } from '#shared/kv/command.ts';
+import { isSwept } from '#shared/kv/compaction.ts';
+import { requireRevision } from '#shared/kv/limits.ts';
+import { hasFilters, isSorted } from '#shared/kv/range.ts';
+import type { Hold } from '#shared/kv/range.ts';
+import { Reader } from '#shared/kv/reader.ts';
+import type { StoreState } from '#shared/kv/state.ts';
+import type { Steps } from '#shared/kv/steps.ts';
+import { chooseBranch, flatten, isReadOnly } from '#shared/kv/txn.ts';
+import type { Branch } from '#shared/kv/txn.ts';
+import type { LongAnswer } from '#shared/kv/answer.ts';
+import { service } from '#shared/rpc/methods.ts';
+import type { ServedService } from '#shared/rpc/methods.ts';
+import { Pieces, sendPaced } from '#shared/wire/calls.ts';
+import type { Call, Stream } from '#shared/wire/calls.ts';
+import { orEncoded } from '#shared/wire/encoded.ts';
 import {
   KVService,
   RangeRequest_SortOrder as Order,
   RangeRequest_SortTarget as Target,
-} from '../../../shared/wire/gen-store/etcd/rpc.ts';
-import type { RangeRequest, TxnRequest } from '../../../shared/wire/gen-store/etcd/rpc.ts';
-import { keepingBytes, served } from '../../../shared/wire/raw.ts';
+} from '#shared/wire/gen-store/etcd/rpc.ts';
+import type { RangeRequest, TxnRequest } from '#shared/wire/gen-store/etcd/rpc.ts';
+import { keepingBytes, served } from '#shared/wire/raw.ts';
 import { afterChange, unsupported } from './errors.ts';
 import { consistencyOf } from './served-store.ts';
 import type { ServedStore } from './served-store.ts';

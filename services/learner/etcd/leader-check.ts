@@ -3,10 +3,10 @@
  * Here that means a reachable quorum of acceptors. Without one, such streams are ended and such calls refused, so that
  * clients move to another member.
  */
-import { SynodError } from '../../../shared/base/errors.ts';
-import { everyMs } from '../../../shared/base/every.ts';
-import { Refusal } from '../../../shared/kv/errors.ts';
-import type { Call, Stream } from '../../../shared/wire/calls.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import { everyMs } from '#shared/base/every.ts';
+import { Refusal } from '#shared/kv/errors.ts';
+import type { Call, Stream } from '#shared/wire/calls.ts';
 import { noLeader } from './errors.ts';
 import type { StoreNode } from './node.ts';
 

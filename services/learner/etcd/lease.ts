@@ -1,10 +1,10 @@
 /** etcd's Lease service. */
-import { keyToBytes } from '../../../shared/kv/bounds.ts';
-import { Pace } from '../../../shared/kv/steps.ts';
-import { service } from '../../../shared/rpc/methods.ts';
-import type { ServedService } from '../../../shared/rpc/methods.ts';
-import { LeaseService } from '../../../shared/wire/gen-store/etcd/rpc.ts';
-import { served } from '../../../shared/wire/raw.ts';
+import { keyToBytes } from '#shared/kv/bounds.ts';
+import { Pace } from '#shared/kv/steps.ts';
+import { service } from '#shared/rpc/methods.ts';
+import type { ServedService } from '#shared/rpc/methods.ts';
+import { LeaseService } from '#shared/wire/gen-store/etcd/rpc.ts';
+import { served } from '#shared/wire/raw.ts';
 import { KEEP_ALIVE, KeepAlive } from './keep-alive.ts';
 import type { ServedStore } from './served-store.ts';
 

@@ -3,31 +3,31 @@
  * ticket), named after its lease. The key with the lowest create revision holds the lock. When that key is deleted, by
  * its owner or by lease expiry, the next one takes over.
  */
-import { copyOf } from '../../../shared/base/bytes.ts';
-import { boundsOf, keyToText } from '../../../shared/kv/bounds.ts';
-import { keyValueOf } from '../../../shared/kv/key-values.ts';
-import { select } from '../../../shared/kv/range.ts';
-import { eachKey, oneKey, Reader } from '../../../shared/kv/reader.ts';
-import { Pieces } from '../../../shared/wire/calls.ts';
-import { TxnResponse } from '../../../shared/wire/gen-store/etcd/rpc.ts';
+import { copyOf } from '#shared/base/bytes.ts';
+import { boundsOf, keyToText } from '#shared/kv/bounds.ts';
+import { keyValueOf } from '#shared/kv/key-values.ts';
+import { select } from '#shared/kv/range.ts';
+import { eachKey, oneKey, Reader } from '#shared/kv/reader.ts';
+import { Pieces } from '#shared/wire/calls.ts';
+import { TxnResponse } from '#shared/wire/gen-store/etcd/rpc.ts';
 import { changeKeys } from './kv.ts';
-import { bytesEqual } from '../../../shared/base/batch.ts';
-import { SynodError } from '../../../shared/base/errors.ts';
-import { requireKey } from '../../../shared/kv/checks.ts';
-import { service } from '../../../shared/rpc/methods.ts';
-import type { ServedService } from '../../../shared/rpc/methods.ts';
-import type { Call } from '../../../shared/wire/calls.ts';
-import type { KeyValue } from '../../../shared/wire/gen-store/etcd/kv.ts';
-import { LockService } from '../../../shared/wire/gen-store/etcd/lock.ts';
+import { bytesEqual } from '#shared/base/batch.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import { requireKey } from '#shared/kv/checks.ts';
+import { service } from '#shared/rpc/methods.ts';
+import type { ServedService } from '#shared/rpc/methods.ts';
+import type { Call } from '#shared/wire/calls.ts';
+import type { KeyValue } from '#shared/wire/gen-store/etcd/kv.ts';
+import { LockService } from '#shared/wire/gen-store/etcd/lock.ts';
 import {
   Compare_CompareTarget,
   RangeRequest,
   RangeRequest_SortOrder as Order,
   RangeRequest_SortTarget as Target,
   TxnRequest,
-} from '../../../shared/wire/gen-store/etcd/rpc.ts';
-import type { Compare, RequestOp } from '../../../shared/wire/gen-store/etcd/rpc.ts';
-import { served } from '../../../shared/wire/raw.ts';
+} from '#shared/wire/gen-store/etcd/rpc.ts';
+import type { Compare, RequestOp } from '#shared/wire/gen-store/etcd/rpc.ts';
+import { served } from '#shared/wire/raw.ts';
 import { afterChange, cancelled } from './errors.ts';
 import { consistencyOf } from './served-store.ts';
 import type { ServedStore } from './served-store.ts';

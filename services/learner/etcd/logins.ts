@@ -2,12 +2,12 @@
  * The tokens that this learner accepts for a store. As in etcd, a token is random, and ends at a learner five minutes after its last
  * use there. Every learner hears of a login through the log, which holds only the token's hash, so no disk or backup can yield one.
  */
-import type { Clock } from '../../../shared/base/clock.ts';
-import { sha256 } from '../../../shared/base/sha256.ts';
-import type { Outcome } from '../../../shared/kv/apply.ts';
-import { Refusal } from '../../../shared/kv/errors.ts';
-import type { Users } from '../../../shared/kv/users.ts';
-import { encodeText } from '../../../shared/machine/json.ts';
+import type { Clock } from '#shared/base/clock.ts';
+import { sha256 } from '#shared/base/sha256.ts';
+import type { Outcome } from '#shared/kv/apply.ts';
+import { Refusal } from '#shared/kv/errors.ts';
+import type { Users } from '#shared/kv/users.ts';
+import { encodeText } from '#shared/machine/json.ts';
 
 export const TOKEN_MS = 300_000;
 

@@ -1,19 +1,19 @@
 /** etcd's Maintenance service, as far as its methods apply to Synod. */
-import { Reader } from '../../../shared/kv/reader.ts';
-import type { StoreState } from '../../../shared/kv/state.ts';
-import { SynodError } from '../../../shared/base/errors.ts';
-import { service } from '../../../shared/rpc/methods.ts';
-import type { ServedService } from '../../../shared/rpc/methods.ts';
-import { Refusal } from '../../../shared/kv/errors.ts';
-import { hashKeys } from '../../../shared/kv/hash.ts';
-import { AlarmType, MaintenanceService } from '../../../shared/wire/gen-store/etcd/rpc.ts';
-import type { HashKVResponse } from '../../../shared/wire/gen-store/etcd/rpc.ts';
-import { served } from '../../../shared/wire/raw.ts';
+import { Reader } from '#shared/kv/reader.ts';
+import type { StoreState } from '#shared/kv/state.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import { service } from '#shared/rpc/methods.ts';
+import type { ServedService } from '#shared/rpc/methods.ts';
+import { Refusal } from '#shared/kv/errors.ts';
+import { hashKeys } from '#shared/kv/hash.ts';
+import { AlarmType, MaintenanceService } from '#shared/wire/gen-store/etcd/rpc.ts';
+import type { HashKVResponse } from '#shared/wire/gen-store/etcd/rpc.ts';
+import { served } from '#shared/wire/raw.ts';
 import { requireUserOrOperator } from './privilege.ts';
 import { unsupported } from './errors.ts';
 import type { ServedStore } from './served-store.ts';
 import { sendSnapshot } from './snapshot.ts';
-import type { Call } from '../../../shared/wire/calls.ts';
+import type { Call } from '#shared/wire/calls.ts';
 
 /** The etcd version reported to clients. It matters: Kubernetes uses watch progress requests only from 3.5.13 on. */
 export const ETCD_VERSION = '3.6.0';

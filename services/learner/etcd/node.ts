@@ -1,15 +1,15 @@
 /** One store at this learner: its applied state, the path by which changes enter its log, and its reads and watches. */
-import { SynodError } from '../../../shared/base/errors.ts';
-import { clientOf } from '../../../shared/base/tenant-queue.ts';
-import type { Outcome, Result } from '../../../shared/kv/apply.ts';
-import { encodeCommand } from '../../../shared/kv/command.ts';
-import type { EncodedRequest, Request } from '../../../shared/kv/command.ts';
-import { isSwept } from '../../../shared/kv/compaction.ts';
-import type { Head } from '../../../shared/kv/head.ts';
-import type { Advance } from '../../../shared/kv/lease-clock.ts';
-import type { StoreState } from '../../../shared/kv/state.ts';
-import type { Replica } from '../../../shared/replica/replica.ts';
-import type { Tracer } from '../../../shared/trace/tracer.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import { clientOf } from '#shared/base/tenant-queue.ts';
+import type { Outcome, Result } from '#shared/kv/apply.ts';
+import { encodeCommand } from '#shared/kv/command.ts';
+import type { EncodedRequest, Request } from '#shared/kv/command.ts';
+import { isSwept } from '#shared/kv/compaction.ts';
+import type { Head } from '#shared/kv/head.ts';
+import type { Advance } from '#shared/kv/lease-clock.ts';
+import type { StoreState } from '#shared/kv/state.ts';
+import type { Replica } from '#shared/replica/replica.ts';
+import type { Tracer } from '#shared/trace/tracer.ts';
 import type { FollowedLogs } from '../followed-logs.ts';
 import type { ReplicatedLog } from '../replicated-log.ts';
 import type { Waiting } from '../waiting.ts';

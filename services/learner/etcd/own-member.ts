@@ -1,8 +1,8 @@
 /** Maintains this learner's entry in a store's member list, from which clients discover their endpoints. */
-import type { Change } from '../../../shared/kv/command.ts';
-import type { Log } from '../../../shared/base/log.ts';
-import { isStarted } from '../../../shared/kv/members.ts';
-import type { Member } from '../../../shared/wire/gen-store/etcd/rpc.ts';
+import type { Change } from '#shared/kv/command.ts';
+import type { Log } from '#shared/base/log.ts';
+import { isStarted } from '#shared/kv/members.ts';
+import type { Member } from '#shared/wire/gen-store/etcd/rpc.ts';
 import type { ServedStore } from './served-store.ts';
 
 export class OwnMember {

@@ -2,12 +2,12 @@
  * Decides who may export a store with its password hashes, and who may replace it. Unlike etcd's own calls, these are
  * restricted even while authentication is off.
  */
-import type { Access } from '../../../shared/kv/access.ts';
-import { ROOT } from '../../../shared/kv/users.ts';
-import { Refusal } from '../../../shared/kv/errors.ts';
-import { isOperator } from '../../../shared/wire/rights.ts';
+import type { Access } from '#shared/kv/access.ts';
+import { ROOT } from '#shared/kv/users.ts';
+import { Refusal } from '#shared/kv/errors.ts';
+import { isOperator } from '#shared/wire/rights.ts';
 import type { ServedStore } from './served-store.ts';
-import type { Call } from '../../../shared/wire/calls.ts';
+import type { Call } from '#shared/wire/calls.ts';
 
 /**
  * Whether the caller has proved that it is root or an operator. While authentication is on, this throws a Refusal for

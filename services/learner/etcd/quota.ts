@@ -2,10 +2,10 @@
  * Raises the alarm NOSPACE, which blocks all writes that add data, before a store outgrows its quota or this learner's
  * disk or memory.
  */
-import { keyToText } from '../../../shared/kv/bounds.ts';
-import type { Change } from '../../../shared/kv/command.ts';
-import type { StoreState } from '../../../shared/kv/state.ts';
-import type { RequestOp } from '../../../shared/wire/gen-store/etcd/rpc.ts';
+import { keyToText } from '#shared/kv/bounds.ts';
+import type { Change } from '#shared/kv/command.ts';
+import type { StoreState } from '#shared/kv/state.ts';
+import type { RequestOp } from '#shared/wire/gen-store/etcd/rpc.ts';
 import type { Shortage, StoreNode } from './node.ts';
 
 export interface QuotaSettings {

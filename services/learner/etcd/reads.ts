@@ -3,20 +3,20 @@
  * still sees a single revision, because it reads from the history (`shared/kv/reader.ts`). A long response is produced
  * only as fast as its client receives it.
  */
-import { answerWhenItFits } from '../../../shared/base/answers.ts';
-import type { Budget, Permit } from '../../../shared/base/budget.ts';
-import type { Clock } from '../../../shared/base/clock.ts';
-import { SynodError } from '../../../shared/base/errors.ts';
-import type { Scheduler } from '../../../shared/base/scheduler.ts';
-import type { Timing } from '../../../shared/base/timing.ts';
-import { LongAnswer } from '../../../shared/kv/answer.ts';
-import { Refusal } from '../../../shared/kv/errors.ts';
-import type { Hold } from '../../../shared/kv/range.ts';
-import type { StoreState } from '../../../shared/kv/state.ts';
-import type { Steps } from '../../../shared/kv/steps.ts';
-import { Pieces } from '../../../shared/wire/calls.ts';
-import type { Call } from '../../../shared/wire/calls.ts';
-import { clientOf } from '../../../shared/base/tenant-queue.ts';
+import { answerWhenItFits } from '#shared/base/answers.ts';
+import type { Budget, Permit } from '#shared/base/budget.ts';
+import type { Clock } from '#shared/base/clock.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import type { Scheduler } from '#shared/base/scheduler.ts';
+import type { Timing } from '#shared/base/timing.ts';
+import { LongAnswer } from '#shared/kv/answer.ts';
+import { Refusal } from '#shared/kv/errors.ts';
+import type { Hold } from '#shared/kv/range.ts';
+import type { StoreState } from '#shared/kv/state.ts';
+import type { Steps } from '#shared/kv/steps.ts';
+import { Pieces } from '#shared/wire/calls.ts';
+import type { Call } from '#shared/wire/calls.ts';
+import { clientOf } from '#shared/base/tenant-queue.ts';
 import { cancelled } from './errors.ts';
 
 export interface ReadPorts {

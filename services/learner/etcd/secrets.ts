@@ -1,8 +1,8 @@
 /** Password hashing and random ids. */
-import { SynodError } from '../../../shared/base/errors.ts';
-import { BCRYPT_COST, BCRYPT_COSTS, isUsableBcrypt, PASSWORD_BYTES_MAX } from '../../../shared/kv/passwords.ts';
-import type { Hash } from '../../../shared/replica/digest.ts';
-import type { Call } from '../../../shared/wire/calls.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import { BCRYPT_COST, BCRYPT_COSTS, isUsableBcrypt, PASSWORD_BYTES_MAX } from '#shared/kv/passwords.ts';
+import type { Hash } from '#shared/replica/digest.ts';
+import type { Call } from '#shared/wire/calls.ts';
 import { cancelled } from './errors.ts';
 import { Semaphore } from './semaphore.ts';
 

@@ -1,4 +1,4 @@
-import { FairQueue } from '../../../shared/base/fair-queue.ts';
+import { FairQueue } from '#shared/base/fair-queue.ts';
 
 /**
  * A counting semaphore, for resources that are limited by number instead of bytes, such as threads. Waiting clients are

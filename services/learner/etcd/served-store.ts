@@ -2,21 +2,21 @@
  * The layer between etcd's services and a store: it authenticates callers, checks permissions and limits, and builds
  * response headers.
  */
-import type { Budget } from '../../../shared/base/budget.ts';
-import { Access, ANONYMOUS } from '../../../shared/kv/access.ts';
-import type { Caller } from '../../../shared/kv/access.ts';
-import { admit } from '../../../shared/kv/admit.ts';
-import type { Result } from '../../../shared/kv/apply.ts';
-import type { Bounds } from '../../../shared/kv/bounds.ts';
-import type { Change } from '../../../shared/kv/command.ts';
-import { Refusal } from '../../../shared/kv/errors.ts';
-import type { Hold } from '../../../shared/kv/range.ts';
-import type { StoreState } from '../../../shared/kv/state.ts';
-import type { Steps } from '../../../shared/kv/steps.ts';
-import { putVarint, varintSize } from '../../../shared/machine/bytes.ts';
-import type { Call } from '../../../shared/wire/calls.ts';
-import { encoded } from '../../../shared/wire/encoded.ts';
-import { ResponseHeader } from '../../../shared/wire/gen-store/etcd/rpc.ts';
+import type { Budget } from '#shared/base/budget.ts';
+import { Access, ANONYMOUS } from '#shared/kv/access.ts';
+import type { Caller } from '#shared/kv/access.ts';
+import { admit } from '#shared/kv/admit.ts';
+import type { Result } from '#shared/kv/apply.ts';
+import type { Bounds } from '#shared/kv/bounds.ts';
+import type { Change } from '#shared/kv/command.ts';
+import { Refusal } from '#shared/kv/errors.ts';
+import type { Hold } from '#shared/kv/range.ts';
+import type { StoreState } from '#shared/kv/state.ts';
+import type { Steps } from '#shared/kv/steps.ts';
+import { putVarint, varintSize } from '#shared/machine/bytes.ts';
+import type { Call } from '#shared/wire/calls.ts';
+import { encoded } from '#shared/wire/encoded.ts';
+import { ResponseHeader } from '#shared/wire/gen-store/etcd/rpc.ts';
 import { isCleanUp } from './batcher.ts';
 import type { Answering } from './batcher.ts';
 import { CatchingUp } from './catching-up.ts';

@@ -1,9 +1,9 @@
 /** etcd's `Snapshot`: the store at one revision, in the format of `shared/kv/snapshot.ts`. */
-import { CHECKSUM_BYTES, paddingAfter } from '../../../shared/kv/snapshot.ts';
-import { snapshotParts } from '../../../shared/kv/snapshot-parts.ts';
-import { sendPaced } from '../../../shared/wire/calls.ts';
-import type { Stream } from '../../../shared/wire/calls.ts';
-import type { SnapshotResponse } from '../../../shared/wire/gen-store/etcd/rpc.ts';
+import { CHECKSUM_BYTES, paddingAfter } from '#shared/kv/snapshot.ts';
+import { snapshotParts } from '#shared/kv/snapshot-parts.ts';
+import { sendPaced } from '#shared/wire/calls.ts';
+import type { Stream } from '#shared/wire/calls.ts';
+import type { SnapshotResponse } from '#shared/wire/gen-store/etcd/rpc.ts';
 import { isPrivileged } from './privilege.ts';
 import type { ServedStore } from './served-store.ts';
 

@@ -1,11 +1,11 @@
 /** Reads a learner's list of stores, and keeps a deleted store from serving requests. */
-import { messageOf, SynodError } from '../../../shared/base/errors.ts';
-import type { Outcome } from '../../../shared/base/errors.ts';
-import { storeLog } from '../../../shared/kv/log.ts';
-import { decodeJson, encodeJson } from '../../../shared/machine/json.ts';
-import { STORES_LOG } from '../../../shared/machine/machines.ts';
-import type { StoreEntry, StoresList } from '../../../shared/machine/stores.ts';
-import type { Replica } from '../../../shared/replica/replica.ts';
+import { messageOf, SynodError } from '#shared/base/errors.ts';
+import type { Outcome } from '#shared/base/errors.ts';
+import { storeLog } from '#shared/kv/log.ts';
+import { decodeJson, encodeJson } from '#shared/machine/json.ts';
+import { STORES_LOG } from '#shared/machine/machines.ts';
+import type { StoreEntry, StoresList } from '#shared/machine/stores.ts';
+import type { Replica } from '#shared/replica/replica.ts';
 import type { ReplicatedLog } from '../replicated-log.ts';
 import type { FollowedLogs } from '../followed-logs.ts';
 

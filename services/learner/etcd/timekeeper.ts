@@ -6,8 +6,8 @@
  * A learner that follows another's advance therefore misses the time that the command was in flight. To lose as little
  * time as possible, it leaves the clock to that other learner, and takes over only after a period of silence.
  */
-import type { Head } from '../../../shared/kv/head.ts';
-import type { Advance } from '../../../shared/kv/lease-clock.ts';
+import type { Head } from '#shared/kv/head.ts';
+import type { Advance } from '#shared/kv/lease-clock.ts';
 
 /** A learner takes over the clock if another learner advanced it last, at least this many milliseconds ago. */
 const SILENCE_MS = 300;

@@ -1,6 +1,6 @@
 /** Counts the calls of one store at this learner, and limits the rate of its writes. */
-import type { Clock } from '../../../shared/base/clock.ts';
-import { Refusal } from '../../../shared/kv/errors.ts';
+import type { Clock } from '#shared/base/clock.ts';
+import { Refusal } from '#shared/kv/errors.ts';
 
 export type Calls = Record<'writes' | 'reads' | 'refused', number>;
 

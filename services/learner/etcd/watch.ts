@@ -2,33 +2,33 @@
  * etcd's Watch service. The responses of one stream are ordered: a watch's creation comes before its events, and a
  * progress notification comes after all events that it covers.
  */
-import { boundsOf } from '../../../shared/kv/bounds.ts';
-import type { Event } from '../../../shared/kv/events.ts';
-import { keyValueOf } from '../../../shared/kv/key-values.ts';
-import { PREVIOUS_BYTES_MAX } from '../../../shared/kv/limits.ts';
-import type { StoreState } from '../../../shared/kv/state.ts';
-import { compareBytes } from '../../../shared/base/batch.ts';
-import type { Permit } from '../../../shared/base/budget.ts';
-import { copyOf } from '../../../shared/base/bytes.ts';
-import { SynodError } from '../../../shared/base/errors.ts';
-import { everyMs } from '../../../shared/base/every.ts';
-import { idKey } from '../../../shared/base/id-key.ts';
+import { boundsOf } from '#shared/kv/bounds.ts';
+import type { Event } from '#shared/kv/events.ts';
+import { keyValueOf } from '#shared/kv/key-values.ts';
+import { PREVIOUS_BYTES_MAX } from '#shared/kv/limits.ts';
+import type { StoreState } from '#shared/kv/state.ts';
+import { compareBytes } from '#shared/base/batch.ts';
+import type { Permit } from '#shared/base/budget.ts';
+import { copyOf } from '#shared/base/bytes.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import { everyMs } from '#shared/base/every.ts';
+import { idKey } from '#shared/base/id-key.ts';
 import type { Watcher } from './watches.ts';
-import { service } from '../../../shared/rpc/methods.ts';
-import type { ServedService } from '../../../shared/rpc/methods.ts';
-import { Refusal } from '../../../shared/kv/errors.ts';
-import { encoded, orEncoded } from '../../../shared/wire/encoded.ts';
-import { Event_EventType } from '../../../shared/wire/gen-store/etcd/kv.ts';
-import type { Event as SentEvent } from '../../../shared/wire/gen-store/etcd/kv.ts';
+import { service } from '#shared/rpc/methods.ts';
+import type { ServedService } from '#shared/rpc/methods.ts';
+import { Refusal } from '#shared/kv/errors.ts';
+import { encoded, orEncoded } from '#shared/wire/encoded.ts';
+import { Event_EventType } from '#shared/wire/gen-store/etcd/kv.ts';
+import type { Event as SentEvent } from '#shared/wire/gen-store/etcd/kv.ts';
 import {
   WatchCreateRequest_FilterType as Filter,
   WatchResponse,
   WatchService,
-} from '../../../shared/wire/gen-store/etcd/rpc.ts';
-import type { WatchCreateRequest, WatchRequest } from '../../../shared/wire/gen-store/etcd/rpc.ts';
-import { served } from '../../../shared/wire/raw.ts';
+} from '#shared/wire/gen-store/etcd/rpc.ts';
+import type { WatchCreateRequest, WatchRequest } from '#shared/wire/gen-store/etcd/rpc.ts';
+import { served } from '#shared/wire/raw.ts';
 import type { ServedStore } from './served-store.ts';
-import type { Stream } from '../../../shared/wire/calls.ts';
+import type { Stream } from '#shared/wire/calls.ts';
 
 /** A response, which is already encoded if it is large or is shared by many watches. */
 type Answer = WatchResponse | Buffer;

@@ -3,16 +3,16 @@
  * reads the history on the scheduler until it has caught up. If a client does not read, its watch falls behind and
  * buffers nothing: only its next revision is kept (R14).
  */
-import { compareBytes } from '../../../shared/base/batch.ts';
-import { overlap } from '../../../shared/kv/bounds.ts';
-import type { Bounds } from '../../../shared/kv/bounds.ts';
-import type { Event, Events, Run } from '../../../shared/kv/events.ts';
-import type { StoreState } from '../../../shared/kv/state.ts';
-import { ANSWER_BYTES, whenAnswersFit } from '../../../shared/base/answers.ts';
-import type { Answering } from '../../../shared/base/answers.ts';
-import { SynodError } from '../../../shared/base/errors.ts';
-import type { Steps } from '../../../shared/kv/steps.ts';
-import { Damage, ReplicaDamage } from '../../../shared/replica/damage.ts';
+import { compareBytes } from '#shared/base/batch.ts';
+import { overlap } from '#shared/kv/bounds.ts';
+import type { Bounds } from '#shared/kv/bounds.ts';
+import type { Event, Events, Run } from '#shared/kv/events.ts';
+import type { StoreState } from '#shared/kv/state.ts';
+import { ANSWER_BYTES, whenAnswersFit } from '#shared/base/answers.ts';
+import type { Answering } from '#shared/base/answers.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import type { Steps } from '#shared/kv/steps.ts';
+import { Damage, ReplicaDamage } from '#shared/replica/damage.ts';
 import { IntervalTree } from './interval-tree.ts';
 import { logStopped } from './errors.ts';
 import { History } from './history.ts';

@@ -1,16 +1,16 @@
 /** The gRPC streams to all acceptors. Their frames go to the node's `Acceptors`, which decides whose votes count. */
-import { PROBE } from '../../../shared/paxos/messages.ts';
+import { PROBE } from '#shared/paxos/messages.ts';
 import type { Acceptors } from '../acceptors.ts';
-import type { Configuration } from '../../../shared/membership/configuration.ts';
-import { FOR_VALUES } from '../../../shared/rpc/tuning.ts';
-import { Member } from '../../../shared/host/member.ts';
-import type { MemberPorts, MemberStream } from '../../../shared/host/member.ts';
-import type { Header } from '../../../shared/wire/codec/header.ts';
-import { decodeFollowResponse, encodeFollowHello, encodeFromLearner } from '../../../shared/wire/codec/learner.ts';
-import type { FollowFrame, FromLearner } from '../../../shared/wire/codec/learner.ts';
-import { pulseOf } from '../../../shared/wire/codec/pulse.ts';
-import { AcceptorServiceService } from '../../../shared/wire/gen/synod/v1/acceptor_service.ts';
-import { raw } from '../../../shared/wire/raw.ts';
+import type { Configuration } from '#shared/membership/configuration.ts';
+import { FOR_VALUES } from '#shared/rpc/tuning.ts';
+import { Member } from '#shared/host/member.ts';
+import type { MemberPorts, MemberStream } from '#shared/host/member.ts';
+import type { Header } from '#shared/wire/codec/header.ts';
+import { decodeFollowResponse, encodeFollowHello, encodeFromLearner } from '#shared/wire/codec/learner.ts';
+import type { FollowFrame, FromLearner } from '#shared/wire/codec/learner.ts';
+import { pulseOf } from '#shared/wire/codec/pulse.ts';
+import { AcceptorServiceService } from '#shared/wire/gen/synod/v1/acceptor_service.ts';
+import { raw } from '#shared/wire/raw.ts';
 
 export interface AcceptorStreamsPorts {
   readonly learnerDisk: string;

@@ -1,18 +1,18 @@
 /** Copies of logs between learners, as gRPC streams. */
-import { SynodError } from '../../../shared/base/errors.ts';
-import type { Copy, CopyPart, CopyQuery } from '../../../shared/replica/parts.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import type { Copy, CopyPart, CopyQuery } from '#shared/replica/parts.ts';
 import { STALL_MS } from '../copy/receive.ts';
 import type { LearnerNode } from '../node.ts';
-import { COPY_LAYOUT } from '../../../shared/replica/copies.ts';
-import { realClock, within } from '../../../shared/process/clock.ts';
-import type { Clock } from '../../../shared/base/clock.ts';
-import type { Channel } from '../../../shared/rpc/link/channel.ts';
-import { writeHeader } from '../../../shared/wire/codec/header.ts';
-import type { Header } from '../../../shared/wire/codec/header.ts';
-import { LearnerServiceService } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
-import type { CatchUpRequest, CatchUpResponse } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
+import { COPY_LAYOUT } from '#shared/replica/copies.ts';
+import { realClock, within } from '#shared/process/clock.ts';
+import type { Clock } from '#shared/base/clock.ts';
+import type { Channel } from '#shared/rpc/link/channel.ts';
+import { writeHeader } from '#shared/wire/codec/header.ts';
+import type { Header } from '#shared/wire/codec/header.ts';
+import { LearnerServiceService } from '#shared/wire/gen/synod/v1/learner_service.ts';
+import type { CatchUpRequest, CatchUpResponse } from '#shared/wire/gen/synod/v1/learner_service.ts';
 import { drained } from '../serve/calls.ts';
-import type { Stream } from '../../../shared/wire/calls.ts';
+import type { Stream } from '#shared/wire/calls.ts';
 
 /**
  * How long to wait for each part of a copy, in milliseconds. The sender may have to load a large session table before

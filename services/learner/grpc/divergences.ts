@@ -3,12 +3,12 @@
  * outvoted, and copy it to empty learners.
  */
 import { isDeepStrictEqual } from 'node:util';
-import { toHex } from '../../../shared/machine/bytes.ts';
+import { toHex } from '#shared/machine/bytes.ts';
 import type { Divergence } from '../compare/agreement.ts';
 import type { LearnerNode } from '../node.ts';
-import type { ListedDirectory } from '../../../shared/host/discovery/listed-directory.ts';
-import type { Disputed } from '../../../shared/process/disputed.ts';
-import type { PersistentList } from '../../../shared/process/persistent-list.ts';
+import type { ListedDirectory } from '#shared/host/discovery/listed-directory.ts';
+import type { Disputed } from '#shared/process/disputed.ts';
+import type { PersistentList } from '#shared/process/persistent-list.ts';
 
 /**
  * Restores the persisted mismatches, without the digests of learners that have left the cluster. Call this before

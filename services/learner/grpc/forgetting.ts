@@ -1,9 +1,9 @@
 /** Passes an operator's ForgetLearner on to the acceptors, which keep the list of members (R18). */
-import { SynodError } from '../../../shared/base/errors.ts';
-import type { Member } from '../../../shared/host/member.ts';
-import { AcceptorServiceService } from '../../../shared/wire/gen/synod/v1/acceptor_service.ts';
-import type { Header } from '../../../shared/wire/gen/synod/v1/common.ts';
-import type { ForgetLearnerRequest, ForgetLearnerResponse } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import type { Member } from '#shared/host/member.ts';
+import { AcceptorServiceService } from '#shared/wire/gen/synod/v1/acceptor_service.ts';
+import type { Header } from '#shared/wire/gen/synod/v1/common.ts';
+import type { ForgetLearnerRequest, ForgetLearnerResponse } from '#shared/wire/gen/synod/v1/learner_service.ts';
 
 /** Timeout for each acceptor, in milliseconds. An acceptor waits up to a second for the others before it responds. */
 const TIMEOUT_MS = 4_000;

@@ -1,23 +1,23 @@
 /**
  * The streams between this learner and all others, in both directions. `services/learner/compare/comparison.ts` decides what they exchange.
  */
-import { SynodError } from '../../../shared/base/errors.ts';
+import { SynodError } from '#shared/base/errors.ts';
 import type { Comparisons } from '../compare/comparison.ts';
-import type { StateMachine } from '../../../shared/machine/state-machine.ts';
+import type { StateMachine } from '#shared/machine/state-machine.ts';
 import type { LearnerNode } from '../node.ts';
-import type { StatusSource } from '../../../shared/host/discovery/arrival.ts';
-import type { ListedDirectory } from '../../../shared/host/discovery/listed-directory.ts';
-import type { Channel } from '../../../shared/rpc/link/channel.ts';
-import { FOR_VALUES } from '../../../shared/rpc/tuning.ts';
-import { Member } from '../../../shared/host/member.ts';
-import type { MemberPorts, MemberStream } from '../../../shared/host/member.ts';
-import { bytesOf, hexOf, ID_BYTES, need, NOTHING } from '../../../shared/wire/codec/fields.ts';
-import { checkHeader, readHeader, writeHeader } from '../../../shared/wire/codec/header.ts';
-import { LearnerServiceService } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
-import type { CompareRequest, CompareResponse } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
+import type { StatusSource } from '#shared/host/discovery/arrival.ts';
+import type { ListedDirectory } from '#shared/host/discovery/listed-directory.ts';
+import type { Channel } from '#shared/rpc/link/channel.ts';
+import { FOR_VALUES } from '#shared/rpc/tuning.ts';
+import { Member } from '#shared/host/member.ts';
+import type { MemberPorts, MemberStream } from '#shared/host/member.ts';
+import { bytesOf, hexOf, ID_BYTES, need, NOTHING } from '#shared/wire/codec/fields.ts';
+import { checkHeader, readHeader, writeHeader } from '#shared/wire/codec/header.ts';
+import { LearnerServiceService } from '#shared/wire/gen/synod/v1/learner_service.ts';
+import type { CompareRequest, CompareResponse } from '#shared/wire/gen/synod/v1/learner_service.ts';
 import { Versions } from '../compare/versions.ts';
 import type { SavedVersions } from './versions.ts';
-import type { Call, Listener, Stream } from '../../../shared/wire/calls.ts';
+import type { Call, Listener, Stream } from '#shared/wire/calls.ts';
 
 export interface PeerLink {
   readonly id: number;

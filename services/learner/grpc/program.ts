@@ -1,5 +1,5 @@
 /** What a process needs to run the learner, alone or in `synod node`. */
-import type { RoleProgram } from '../../../shared/host/main.ts';
+import type { RoleProgram } from '#shared/host/main.ts';
 import { learnerSettings } from '../config.ts';
 import { startLearner } from './start.ts';
 

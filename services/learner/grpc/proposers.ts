@@ -2,22 +2,22 @@
  * The connections to the proposers. They carry streams of commands, and requests to fill gaps (slots that have votes
  * but no quorum). They also detect when no proposer is reachable, or all refuse this learner.
  */
-import { assert } from '../../../shared/base/assert.ts';
-import { messageOf, SynodError } from '../../../shared/base/errors.ts';
-import { parseReason } from '../../../shared/base/reasons.ts';
-import type { StatusSource } from '../../../shared/host/discovery/arrival.ts';
-import type { ListedDirectory } from '../../../shared/host/discovery/listed-directory.ts';
-import { Member } from '../../../shared/host/member.ts';
-import type { MemberPorts } from '../../../shared/host/member.ts';
-import { writeHeader } from '../../../shared/wire/codec/header.ts';
-import { Outcome } from '../../../shared/wire/gen/synod/v1/common.ts';
-import type { Link } from '../../../shared/wire/gen/synod/v1/common.ts';
-import { Protocol } from '../../../shared/wire/gen/synod/v1/proposer.ts';
-import { ProposerServiceService } from '../../../shared/wire/gen/synod/v1/proposer_service.ts';
-import type { ProposeStreamResponse } from '../../../shared/wire/gen/synod/v1/proposer_service.ts';
-import { codeOf } from '../../../shared/wire/status.ts';
+import { assert } from '#shared/base/assert.ts';
+import { messageOf, SynodError } from '#shared/base/errors.ts';
+import { parseReason } from '#shared/base/reasons.ts';
+import type { StatusSource } from '#shared/host/discovery/arrival.ts';
+import type { ListedDirectory } from '#shared/host/discovery/listed-directory.ts';
+import { Member } from '#shared/host/member.ts';
+import type { MemberPorts } from '#shared/host/member.ts';
+import { writeHeader } from '#shared/wire/codec/header.ts';
+import { Outcome } from '#shared/wire/gen/synod/v1/common.ts';
+import type { Link } from '#shared/wire/gen/synod/v1/common.ts';
+import { Protocol } from '#shared/wire/gen/synod/v1/proposer.ts';
+import { ProposerServiceService } from '#shared/wire/gen/synod/v1/proposer_service.ts';
+import type { ProposeStreamResponse } from '#shared/wire/gen/synod/v1/proposer_service.ts';
+import { codeOf } from '#shared/wire/status.ts';
 import type { ProposalStream, Proposers, StreamEvent, StreamHello } from '../replicated-log.ts';
-import { PeerServiceService } from '../../../shared/wire/gen/synod/v1/peer_service.ts';
+import { PeerServiceService } from '#shared/wire/gen/synod/v1/peer_service.ts';
 
 const TIMEOUT_MS = 1_000;
 /** R14: maximum number of gap requests in flight. The Paxos learner repeats those that are dropped. */

@@ -1,22 +1,22 @@
 /** The gRPC service of a learner: who may call which method, and which part answers it. */
-import { SynodError } from '../../../shared/base/errors.ts';
-import { service } from '../../../shared/rpc/methods.ts';
-import type { MemberPorts } from '../../../shared/host/member.ts';
-import { reachNewcomer } from '../../../shared/host/newcomer.ts';
-import { requireOperator } from '../../../shared/wire/rights.ts';
-import { isStoreLog } from '../../../shared/machine/stores.ts';
-import type { ServedService } from '../../../shared/rpc/methods.ts';
-import { ANY_ROLE, checkHeader, readClientHeader, readHeader } from '../../../shared/wire/codec/header.ts';
-import type { Expected } from '../../../shared/wire/codec/header.ts';
-import { withSharedAnswers } from '../../../shared/wire/encoded.ts';
-import type { Header as WireHeader } from '../../../shared/wire/gen/synod/v1/common.ts';
-import { LearnerServiceService } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import { service } from '#shared/rpc/methods.ts';
+import type { MemberPorts } from '#shared/host/member.ts';
+import { reachNewcomer } from '#shared/host/newcomer.ts';
+import { requireOperator } from '#shared/wire/rights.ts';
+import { isStoreLog } from '#shared/machine/stores.ts';
+import type { ServedService } from '#shared/rpc/methods.ts';
+import { ANY_ROLE, checkHeader, readClientHeader, readHeader } from '#shared/wire/codec/header.ts';
+import type { Expected } from '#shared/wire/codec/header.ts';
+import { withSharedAnswers } from '#shared/wire/encoded.ts';
+import type { Header as WireHeader } from '#shared/wire/gen/synod/v1/common.ts';
+import { LearnerServiceService } from '#shared/wire/gen/synod/v1/learner_service.ts';
 import type {
   ForgetLearnerRequest,
   ForgetLearnerResponse,
   SessionsRequest,
-} from '../../../shared/wire/gen/synod/v1/learner_service.ts';
-import { served } from '../../../shared/wire/raw.ts';
+} from '#shared/wire/gen/synod/v1/learner_service.ts';
+import { served } from '#shared/wire/raw.ts';
 import type { LearnerNode } from '../node.ts';
 import { serveCopy } from './copies.ts';
 import type { LearnerMetrics, ReadKind } from '../metrics.ts';
@@ -27,8 +27,8 @@ import type { Reads } from '../serve/reads.ts';
 import type { SessionTables } from '../serve/session-tables.ts';
 import type { StatusPages } from './status.ts';
 import type { Subscriptions } from '../serve/subscriptions.ts';
-import type { Call } from '../../../shared/wire/calls.ts';
-import { memo } from '../../../shared/process/memo.ts';
+import type { Call } from '#shared/wire/calls.ts';
+import { memo } from '#shared/process/memo.ts';
 
 const DEFINITION = served({ ...LearnerServiceService, status: withSharedAnswers(LearnerServiceService.status) });
 

@@ -1,23 +1,23 @@
 /** The status of a learner: its logs, links and queues. */
 import type { LearnerNode } from '../node.ts';
-import type { Host } from '../../../shared/host/host.ts';
-import { LIMITS, RESERVED_LOG_PREFIX } from '../../../shared/base/limits.ts';
-import { MACHINE_LOG_PREFIX } from '../../../shared/machine/machines.ts';
-import { SortedNames } from '../../../shared/base/sorted-names.ts';
-import { bytesOf, ID_BYTES } from '../../../shared/wire/codec/fields.ts';
-import { writeHeader } from '../../../shared/wire/codec/header.ts';
-import { writeRemembered } from '../../../shared/wire/codec/introduction.ts';
-import { writeMembers } from '../../../shared/wire/codec/members.ts';
-import type { Link, Queue } from '../../../shared/wire/gen/synod/v1/common.ts';
-import type { LearnerLog } from '../../../shared/wire/gen/synod/v1/learner.ts';
+import type { Host } from '#shared/host/host.ts';
+import { LIMITS, RESERVED_LOG_PREFIX } from '#shared/base/limits.ts';
+import { MACHINE_LOG_PREFIX } from '#shared/machine/machines.ts';
+import { SortedNames } from '#shared/base/sorted-names.ts';
+import { bytesOf, ID_BYTES } from '#shared/wire/codec/fields.ts';
+import { writeHeader } from '#shared/wire/codec/header.ts';
+import { writeRemembered } from '#shared/wire/codec/introduction.ts';
+import { writeMembers } from '#shared/wire/codec/members.ts';
+import type { Link, Queue } from '#shared/wire/gen/synod/v1/common.ts';
+import type { LearnerLog } from '#shared/wire/gen/synod/v1/learner.ts';
 import type {
   LearnerServiceLogsRequest,
   LearnerServiceLogsResponse,
   LearnerServiceStatusResponse,
   RememberedAcceptor,
-} from '../../../shared/wire/gen/synod/v1/learner_service.ts';
+} from '#shared/wire/gen/synod/v1/learner_service.ts';
 import type { AcceptorStreams } from './acceptors.ts';
-import type { LoadedMachines } from '../../../shared/host/own-machines.ts';
+import type { LoadedMachines } from '#shared/host/own-machines.ts';
 import type { Stores } from '../etcd/grpc/stores.ts';
 import type { Peers } from './peers.ts';
 import type { ProposerLinks } from './proposers.ts';

@@ -4,12 +4,12 @@
  * be downgraded after that. The file also records the newest versions ever in use, so that an older build refuses to
  * start.
  */
-import { SynodError } from '../../../shared/base/errors.ts';
-import { STORE_MACHINE, STORE_VERSION } from '../../../shared/kv/command.ts';
-import { MACHINES } from '../../../shared/machine/machines.ts';
-import { ID_MAX } from '../../../shared/process/config/values.ts';
-import { PersistentList } from '../../../shared/process/persistent-list.ts';
-import type { Log } from '../../../shared/base/log.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import { STORE_MACHINE, STORE_VERSION } from '#shared/kv/command.ts';
+import { MACHINES } from '#shared/machine/machines.ts';
+import { ID_MAX } from '#shared/process/config/values.ts';
+import { PersistentList } from '#shared/process/persistent-list.ts';
+import type { Log } from '#shared/base/log.ts';
 import { oldestVersion } from '../compare/versions.ts';
 import type { VersionRecords } from '../compare/versions.ts';
 

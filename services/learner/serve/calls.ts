@@ -2,13 +2,13 @@
  * Helpers for a learner's request handlers. The gRPC server has already admitted each request, and accounts for the
  * memory of its response (R14).
  */
-import { answerWhenItFits } from '../../../shared/base/answers.ts';
-import type { Memory } from '../../../shared/base/budget.ts';
-import type { Clock } from '../../../shared/base/clock.ts';
-import type { Log } from '../../../shared/base/log.ts';
-import type { Scheduler } from '../../../shared/base/scheduler.ts';
-import type { Timing } from '../../../shared/base/timing.ts';
-import type { Call, Stream } from '../../../shared/wire/calls.ts';
+import { answerWhenItFits } from '#shared/base/answers.ts';
+import type { Memory } from '#shared/base/budget.ts';
+import type { Clock } from '#shared/base/clock.ts';
+import type { Log } from '#shared/base/log.ts';
+import type { Scheduler } from '#shared/base/scheduler.ts';
+import type { Timing } from '#shared/base/timing.ts';
+import type { Call, Stream } from '#shared/wire/calls.ts';
 
 /** The process-wide resources that handlers use. */
 export interface Resources {

@@ -2,9 +2,9 @@
  * A restore loses the last slots of a log, and new values take their numbers. A subscriber that saved its position in
  * the old cluster would wait for that slot, and skip the new values below it.
  */
-import { SynodError } from '../../../shared/base/errors.ts';
-import { readFacts } from '../../../shared/machine/cluster-facts.ts';
-import { STORES_LOG } from '../../../shared/machine/machines.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import { readFacts } from '#shared/machine/cluster-facts.ts';
+import { STORES_LOG } from '#shared/machine/machines.ts';
 import type { LearnerNode } from '../node.ts';
 
 /**

@@ -1,10 +1,10 @@
 /** Converts stored slots to the form that clients see. */
-import type { Replica } from '../../../shared/replica/replica.ts';
-import type { StoredEntry } from '../../../shared/replica/types.ts';
-import { bytesOf, ID_BYTES, NOTHING, writeBallot } from '../../../shared/wire/codec/fields.ts';
-import { Effect } from '../../../shared/wire/gen/synod/v1/learner.ts';
-import type { LearnedEntry } from '../../../shared/wire/gen/synod/v1/learner.ts';
-import { EntryKind } from '../../../shared/wire/gen/synod/v1/values.ts';
+import type { Replica } from '#shared/replica/replica.ts';
+import type { StoredEntry } from '#shared/replica/types.ts';
+import { bytesOf, ID_BYTES, NOTHING, writeBallot } from '#shared/wire/codec/fields.ts';
+import { Effect } from '#shared/wire/gen/synod/v1/learner.ts';
+import type { LearnedEntry } from '#shared/wire/gen/synod/v1/learner.ts';
+import { EntryKind } from '#shared/wire/gen/synod/v1/values.ts';
 
 /** Returns the slot at which a read starts. A request for slot 0 means the oldest slot that is still retained. */
 export function firstSlot(replica: Replica, log: string, from: number): number {

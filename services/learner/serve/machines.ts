@@ -1,21 +1,21 @@
 /** The handlers for clients' commands (`Execute`) and read-only queries (`Ask`) to state machines. */
-import { copyOf } from '../../../shared/base/bytes.ts';
-import { SynodError, messageOf } from '../../../shared/base/errors.ts';
-import { LIMITS } from '../../../shared/base/limits.ts';
-import { requireOperator } from '../../../shared/wire/rights.ts';
-import type { ClusterFacts } from '../../../shared/machine/cluster-facts.ts';
-import { machineLog, RETENTION_LOG, STORES_LOG } from '../../../shared/machine/machines.ts';
-import { decodeJson, encodeJson, parseObject } from '../../../shared/machine/json.ts';
-import { requestTag, reusedIdError } from '../../../shared/machine/requests.ts';
-import { endsEmpty, retention } from '../../../shared/machine/retention.ts';
-import type { RetentionCommand, RetentionList } from '../../../shared/machine/retention.ts';
-import { copyMachineBytes } from '../../../shared/machine/state-machine.ts';
-import type { StateMachine } from '../../../shared/machine/state-machine.ts';
-import { isStoreLog, stores } from '../../../shared/machine/stores.ts';
-import type { StoresCommand, StoresList } from '../../../shared/machine/stores.ts';
-import { revisionBeyond } from '../../../shared/kv/first-revision.ts';
-import { storeLog } from '../../../shared/kv/log.ts';
-import { stoppedError } from '../../../shared/replica/damage.ts';
+import { copyOf } from '#shared/base/bytes.ts';
+import { SynodError, messageOf } from '#shared/base/errors.ts';
+import { LIMITS } from '#shared/base/limits.ts';
+import { requireOperator } from '#shared/wire/rights.ts';
+import type { ClusterFacts } from '#shared/machine/cluster-facts.ts';
+import { machineLog, RETENTION_LOG, STORES_LOG } from '#shared/machine/machines.ts';
+import { decodeJson, encodeJson, parseObject } from '#shared/machine/json.ts';
+import { requestTag, reusedIdError } from '#shared/machine/requests.ts';
+import { endsEmpty, retention } from '#shared/machine/retention.ts';
+import type { RetentionCommand, RetentionList } from '#shared/machine/retention.ts';
+import { copyMachineBytes } from '#shared/machine/state-machine.ts';
+import type { StateMachine } from '#shared/machine/state-machine.ts';
+import { isStoreLog, stores } from '#shared/machine/stores.ts';
+import type { StoresCommand, StoresList } from '#shared/machine/stores.ts';
+import { revisionBeyond } from '#shared/kv/first-revision.ts';
+import { storeLog } from '#shared/kv/log.ts';
+import { stoppedError } from '#shared/replica/damage.ts';
 import { BEHIND_BYTES, BEHIND_SLOTS } from '../apply/applier.ts';
 import { beforeDeadline } from '../barrier.ts';
 import type { LearnerNode } from '../node.ts';
@@ -24,10 +24,10 @@ import type {
   AskResponse,
   ExecuteRequest,
   ExecuteResponse,
-} from '../../../shared/wire/gen/synod/v1/learner_service.ts';
+} from '#shared/wire/gen/synod/v1/learner_service.ts';
 import { scheduled, waitMsOf } from './calls.ts';
 import type { Resources } from './calls.ts';
-import type { Call } from '../../../shared/wire/calls.ts';
+import type { Call } from '#shared/wire/calls.ts';
 
 /** Maximum size of a state machine's result or query response, so that it fits into one message with its envelope. */
 export const RESULT_BYTES_MAX = LIMITS.messageBytesMax - 1024;

@@ -4,21 +4,16 @@
  * A log exists from its first proposal on. A read of an unknown log is NOT_FOUND; the end of such a log is slot 0; a subscription to it
  * waits.
  */
-import { SynodError } from '../../../shared/base/errors.ts';
+import { SynodError } from '#shared/base/errors.ts';
 import type { LearnerNode } from '../node.ts';
-import { readRange } from '../../../shared/wire/codec/client.ts';
-import { logName } from '../../../shared/wire/codec/fields.ts';
-import type { LearnedEntry } from '../../../shared/wire/gen/synod/v1/learner.ts';
-import type {
-  EndRequest,
-  EndResponse,
-  ReadRequest,
-  ReadResponse,
-} from '../../../shared/wire/gen/synod/v1/learner_service.ts';
+import { readRange } from '#shared/wire/codec/client.ts';
+import { logName } from '#shared/wire/codec/fields.ts';
+import type { LearnedEntry } from '#shared/wire/gen/synod/v1/learner.ts';
+import type { EndRequest, EndResponse, ReadRequest, ReadResponse } from '#shared/wire/gen/synod/v1/learner_service.ts';
 import { scheduled, waitMsOf } from './calls.ts';
 import type { Resources } from './calls.ts';
 import { firstSlot, isShown, toLearnedEntry } from './entries.ts';
-import type { Call } from '../../../shared/wire/calls.ts';
+import type { Call } from '#shared/wire/calls.ts';
 
 /** Maximum entries, and approximate maximum bytes, in one response. */
 const ENTRIES_MAX = 1_000;

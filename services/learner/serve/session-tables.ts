@@ -1,10 +1,10 @@
 /** Sends a log's session table to the log's new leader, which uses it to recognize retries (R12). */
-import type { Budget, Permit } from '../../../shared/base/budget.ts';
-import { SynodError } from '../../../shared/base/errors.ts';
-import type { Hash } from '../../../shared/replica/digest.ts';
-import type { Stream } from '../../../shared/wire/calls.ts';
-import { logName, NOTHING, whole } from '../../../shared/wire/codec/fields.ts';
-import type { SessionsRequest, SessionsResponse } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
+import type { Budget, Permit } from '#shared/base/budget.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import type { Hash } from '#shared/replica/digest.ts';
+import type { Stream } from '#shared/wire/calls.ts';
+import { logName, NOTHING, whole } from '#shared/wire/codec/fields.ts';
+import type { SessionsRequest, SessionsResponse } from '#shared/wire/gen/synod/v1/learner_service.ts';
 import type { LearnerNode } from '../node.ts';
 import { drained } from './calls.ts';
 import type { Resources } from './calls.ts';

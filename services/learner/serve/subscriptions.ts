@@ -3,12 +3,12 @@
  * them. A message without entries says how far the log has advanced, so that a subscriber can resume from there. If the log is stopped, the
  * subscriber gets all entries below that slot, and then the reason.
  */
-import { whenAnswersFit } from '../../../shared/base/answers.ts';
-import { SynodError } from '../../../shared/base/errors.ts';
-import { RETENTION_LOG } from '../../../shared/machine/machines.ts';
-import type { Stream } from '../../../shared/wire/calls.ts';
-import { logName, whole } from '../../../shared/wire/codec/fields.ts';
-import type { SubscribeRequest, SubscribeResponse } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
+import { whenAnswersFit } from '#shared/base/answers.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import { RETENTION_LOG } from '#shared/machine/machines.ts';
+import type { Stream } from '#shared/wire/calls.ts';
+import { logName, whole } from '#shared/wire/codec/fields.ts';
+import type { SubscribeRequest, SubscribeResponse } from '#shared/wire/gen/synod/v1/learner_service.ts';
 import type { LearnerNode } from '../node.ts';
 import type { Resources } from './calls.ts';
 import { checkStart } from './check-start.ts';

@@ -1,11 +1,11 @@
 /** Shrinks the learner's database file, on request or when most of it has been free for a while. */
-import type { Clock } from '../../../shared/base/clock.ts';
-import { messageOf, SynodError } from '../../../shared/base/errors.ts';
-import type { Log } from '../../../shared/base/log.ts';
-import type { Scheduler } from '../../../shared/base/scheduler.ts';
-import { Shortage } from '../../../shared/base/shortage.ts';
-import type { Timing } from '../../../shared/base/timing.ts';
-import type { Replica } from '../../../shared/replica/replica.ts';
+import type { Clock } from '#shared/base/clock.ts';
+import { messageOf, SynodError } from '#shared/base/errors.ts';
+import type { Log } from '#shared/base/log.ts';
+import type { Scheduler } from '#shared/base/scheduler.ts';
+import { Shortage } from '#shared/base/shortage.ts';
+import type { Timing } from '#shared/base/timing.ts';
+import type { Replica } from '#shared/replica/replica.ts';
 import { SWEPT_ROWS } from '../apply/disk.ts';
 import type { Retention } from './retention.ts';
 

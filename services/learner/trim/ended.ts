@@ -3,11 +3,11 @@
  * acceptor that was down meanwhile still sends messages about such a log, and is then notified again. So neither a late
  * message nor an old disk can bring a log back.
  */
-import { SynodError } from '../../../shared/base/errors.ts';
-import type { QuorumSystem } from '../../../shared/paxos/quorum/quorum.ts';
-import type { Clock } from '../../../shared/base/clock.ts';
-import type { Learner } from '../../../shared/paxos/learner.ts';
-import type { Replica } from '../../../shared/replica/replica.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import type { QuorumSystem } from '#shared/paxos/quorum/quorum.ts';
+import type { Clock } from '#shared/base/clock.ts';
+import type { Learner } from '#shared/paxos/learner.ts';
+import type { Replica } from '#shared/replica/replica.ts';
 import type { Acceptors } from '../acceptors.ts';
 
 interface Node {

@@ -2,7 +2,7 @@
  * Reports to the acceptors how much of each log is durable at this learner (`held`), which lets them trim their votes.
  * Reports go out a few times a second, and only for logs that changed.
  */
-import type { Replica } from '../../../shared/replica/replica.ts';
+import type { Replica } from '#shared/replica/replica.ts';
 import type { Acceptors } from '../acceptors.ts';
 import type { Agreement } from '../compare/agreement.ts';
 import type { FollowedLogs } from '../followed-logs.ts';

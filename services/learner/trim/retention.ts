@@ -2,13 +2,13 @@
  * Drops old entries: automatically from state machine logs and probe logs, and from other logs according to the
  * operators' retention policies.
  */
-import { isProbeLog } from '../../../shared/base/limits.ts';
-import type { Scheduler, Steps } from '../../../shared/base/scheduler.ts';
-import { decodeJson, encodeJson } from '../../../shared/machine/json.ts';
-import { RETENTION_LOG } from '../../../shared/machine/machines.ts';
-import { parsePolicyChange, endedBy, hasLimits } from '../../../shared/machine/retention.ts';
-import type { Retention as Limits, RetentionList } from '../../../shared/machine/retention.ts';
-import type { Replica } from '../../../shared/replica/replica.ts';
+import { isProbeLog } from '#shared/base/limits.ts';
+import type { Scheduler, Steps } from '#shared/base/scheduler.ts';
+import { decodeJson, encodeJson } from '#shared/machine/json.ts';
+import { RETENTION_LOG } from '#shared/machine/machines.ts';
+import { parsePolicyChange, endedBy, hasLimits } from '#shared/machine/retention.ts';
+import type { Retention as Limits, RetentionList } from '#shared/machine/retention.ts';
+import type { Replica } from '#shared/replica/replica.ts';
 import type { Barrier } from '../barrier.ts';
 import type { CopySource } from '../copy/source.ts';
 import type { CopyLimits } from '../copy/receive.ts';

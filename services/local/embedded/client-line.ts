@@ -4,7 +4,7 @@
  */
 import { InterceptingCall, Metadata, status } from '@grpc/grpc-js';
 import type { Interceptor, NextCall } from '@grpc/grpc-js';
-import { FAILED } from '../../../shared/rpc/call-error.ts';
+import { FAILED } from '#shared/rpc/call-error.ts';
 
 const CUT_OFF = FAILED.connect('the test has cut this client off').details;
 

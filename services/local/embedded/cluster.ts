@@ -1,10 +1,10 @@
 /** The object that `startCluster` returns, and the validation of its options. */
 import type { Interceptor } from '@grpc/grpc-js';
-import { CALLBACK, POSITIVE, whole } from '../../../shared/client/arguments.ts';
-import type { Kinds } from '../../../shared/client/arguments.ts';
-import { SynodClient } from '../../../shared/client/index.ts';
-import { PORT_BASES, readPortBase } from '../../../shared/client/locate.ts';
-import { ACCEPTORS_MAX, ACCEPTORS_MIN } from '../../../shared/paxos/quorum/quorum.ts';
+import { CALLBACK, POSITIVE, whole } from '#shared/client/arguments.ts';
+import type { Kinds } from '#shared/client/arguments.ts';
+import { SynodClient } from '#shared/client/index.ts';
+import { PORT_BASES, readPortBase } from '#shared/client/locate.ts';
+import { ACCEPTORS_MAX, ACCEPTORS_MIN } from '#shared/paxos/quorum/quorum.ts';
 import { CLAIMED_MEMBERS_MAX } from '../layout.ts';
 import type { Role } from '../layout.ts';
 import type { Members } from './members.ts';

@@ -4,11 +4,11 @@
  */
 import { readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
-import { SynodError } from '../../../shared/base/errors.ts';
-import { USUAL } from '../../../shared/client/local-ports.ts';
-import { RECORD_FILE } from '../../../shared/ops/directory/record.ts';
-import { newId } from '../../../shared/process/clock.ts';
-import { holdsData } from '../../../shared/process/files.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import { USUAL } from '#shared/client/local-ports.ts';
+import { RECORD_FILE } from '#shared/ops/directory/record.ts';
+import { newId } from '#shared/process/clock.ts';
+import { holdsData } from '#shared/process/files.ts';
 import { MAJORITY } from '../layout.ts';
 import { establishRecord, readLocalRecord } from '../record.ts';
 import type { LocalRecord } from '../record.ts';

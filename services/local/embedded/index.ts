@@ -2,7 +2,7 @@
  * `synod/embedded`: runs a whole cluster inside this process, for tests and small applications. See README.md in this
  * directory.
  */
-import { checkOptions } from '../../../shared/client/arguments.ts';
+import { checkOptions } from '#shared/client/arguments.ts';
 import { CLUSTER_OPTIONS, EmbeddedCluster } from './cluster.ts';
 import { Members } from './members.ts';
 import type { Cluster, ClusterOptions } from './types.ts';

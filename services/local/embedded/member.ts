@@ -3,13 +3,13 @@
  * process. The same object, with its in-memory disk, is used across restarts of the role.
  */
 import { resolve } from 'node:path';
-import { SynodError } from '../../../shared/base/errors.ts';
-import { DEFAULT_TIMING } from '../../../shared/base/timing.ts';
-import type { RolePorts } from '../../../shared/host/host.ts';
-import { withOwnMachines } from '../../../shared/host/own-machines.ts';
-import type { StateMachine } from '../../../shared/machine/state-machine.ts';
-import { createLogger } from '../../../shared/process/telemetry/logger.ts';
-import type { Log } from '../../../shared/base/log.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import { DEFAULT_TIMING } from '#shared/base/timing.ts';
+import type { RolePorts } from '#shared/host/host.ts';
+import { withOwnMachines } from '#shared/host/own-machines.ts';
+import type { StateMachine } from '#shared/machine/state-machine.ts';
+import { createLogger } from '#shared/process/telemetry/logger.ts';
+import type { Log } from '#shared/base/log.ts';
 import { openData, startAcceptor } from '../../acceptor/grpc/start.ts';
 import type { Data } from '../../acceptor/grpc/start.ts';
 import { acceptorSettings } from '../../acceptor/config.ts';

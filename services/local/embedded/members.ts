@@ -1,15 +1,15 @@
 /** Starts, monitors and stops the members of an embedded cluster, which all run in this process. */
 import { resolve } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
-import { SynodError, messageOf } from '../../../shared/base/errors.ts';
-import { isProbeLog } from '../../../shared/base/limits.ts';
-import { REPLACE_DISK } from '../../../shared/membership/refusals.ts';
-import { newId } from '../../../shared/process/clock.ts';
-import { directoryError } from '../../../shared/process/disk-error.ts';
-import { openDirectoryDisk } from '../../../shared/process/disk.ts';
-import { lockDirectory } from '../../../shared/process/directory-lock.ts';
-import { USUAL } from '../../../shared/client/local-ports.ts';
-import { KEEP_FOLDERS } from '../../../shared/ops/diagnosis/render.ts';
+import { SynodError, messageOf } from '#shared/base/errors.ts';
+import { isProbeLog } from '#shared/base/limits.ts';
+import { REPLACE_DISK } from '#shared/membership/refusals.ts';
+import { newId } from '#shared/process/clock.ts';
+import { directoryError } from '#shared/process/disk-error.ts';
+import { openDirectoryDisk } from '#shared/process/disk.ts';
+import { lockDirectory } from '#shared/process/directory-lock.ts';
+import { USUAL } from '#shared/client/local-ports.ts';
+import { KEEP_FOLDERS } from '#shared/ops/diagnosis/render.ts';
 import { disposeOnce, Launcher } from '../launcher.ts';
 import type { Plan } from '../launcher.ts';
 import { claimPortBase, layout } from '../layout.ts';

@@ -6,7 +6,7 @@
  * generator, so runs are reproducible. The simulator, the journal's tests, and embedded clusters without a data
  * directory keep their journals on it.
  */
-import type { Disk, DiskFile, OpenMode } from '../../../shared/base/disk.ts';
+import type { Disk, DiskFile, OpenMode } from '#shared/base/disk.ts';
 
 const SECTOR = 512;
 

@@ -3,17 +3,17 @@
  * outlives the replicas that are opened on it, and `crash` rolls back the transactions that were not flushed.
  */
 import { createHash } from 'node:crypto';
-import { BTree } from '../../../shared/base/btree.ts';
-import { bytesEqual } from '../../../shared/base/batch.ts';
-import { copyOf, textOfBytes } from '../../../shared/base/bytes.ts';
-import { compareKeys } from '../../../shared/kv/bounds.ts';
-import type { Row } from '../../../shared/machine/state-machine.ts';
-import { isIntact, seal, unseal } from '../../../shared/replica/checksums.ts';
-import type { DiskView, RowDisk, Space } from '../../../shared/replica/disk.ts';
-import { Replica } from '../../../shared/replica/replica.ts';
-import type { ReplicaOptions } from '../../../shared/replica/replica.ts';
-import { DAMAGED } from '../../../shared/replica/rows.ts';
-import type { ChosenBatch } from '../../../shared/replica/types.ts';
+import { BTree } from '#shared/base/btree.ts';
+import { bytesEqual } from '#shared/base/batch.ts';
+import { copyOf, textOfBytes } from '#shared/base/bytes.ts';
+import { compareKeys } from '#shared/kv/bounds.ts';
+import type { Row } from '#shared/machine/state-machine.ts';
+import { isIntact, seal, unseal } from '#shared/replica/checksums.ts';
+import type { DiskView, RowDisk, Space } from '#shared/replica/disk.ts';
+import { Replica } from '#shared/replica/replica.ts';
+import type { ReplicaOptions } from '#shared/replica/replica.ts';
+import { DAMAGED } from '#shared/replica/rows.ts';
+import type { ChosenBatch } from '#shared/replica/types.ts';
 
 export function openMemoryReplica(disk: MemoryDisk, options: Omit<ReplicaOptions, 'newHash'>): Promise<Replica> {
   return Replica.open(disk.rows(), { ...options, newHash: () => createHash('sha256') });

@@ -2,8 +2,8 @@
  * A real-time clock for one run of a member, which tracks its timers. A stopped role leaves the timeouts of its last
  * calls pending. That is harmless in a process that then exits, but here they would keep the user's process alive.
  */
-import { realClock, TIMER_MS_MAX } from '../../../shared/process/clock.ts';
-import type { Clock } from '../../../shared/base/clock.ts';
+import { realClock, TIMER_MS_MAX } from '#shared/process/clock.ts';
+import type { Clock } from '#shared/base/clock.ts';
 
 export class RunClock implements Clock {
   readonly #timers = new Set<NodeJS.Timeout>();

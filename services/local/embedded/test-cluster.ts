@@ -1,13 +1,13 @@
 /** An embedded cluster with fault injection. Its methods are documented in test-types.ts. */
 import { inspect } from 'node:util';
-import { messageOf, SynodError } from '../../../shared/base/errors.ts';
-import { checkArgument, checkOptions, checkRead, DURATION, whole } from '../../../shared/client/arguments.ts';
-import type { SynodClient } from '../../../shared/client/index.ts';
-import { DEFAULT_STORE } from '../../../shared/machine/stores.ts';
-import { compareBallots } from '../../../shared/paxos/ballot.ts';
-import { storeLog } from '../../../shared/kv/log.ts';
-import { FAULT_LIMITS } from '../../../shared/wire/codec/fault.ts';
-import type { Fault, FaultAction, FaultDirection } from '../../../shared/wire/codec/fault.ts';
+import { messageOf, SynodError } from '#shared/base/errors.ts';
+import { checkArgument, checkOptions, checkRead, DURATION, whole } from '#shared/client/arguments.ts';
+import type { SynodClient } from '#shared/client/index.ts';
+import { DEFAULT_STORE } from '#shared/machine/stores.ts';
+import { compareBallots } from '#shared/paxos/ballot.ts';
+import { storeLog } from '#shared/kv/log.ts';
+import { FAULT_LIMITS } from '#shared/wire/codec/fault.ts';
+import type { Fault, FaultAction, FaultDirection } from '#shared/wire/codec/fault.ts';
 import { ClientLine } from './client-line.ts';
 import { EmbeddedCluster, MACHINES } from './cluster.ts';
 import type { Member } from './member.ts';

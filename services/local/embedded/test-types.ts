@@ -1,5 +1,5 @@
 /** The public types of `synod/testing`. */
-import type { SynodClient } from '../../../shared/client/index.ts';
+import type { SynodClient } from '#shared/client/index.ts';
 import type { Cluster, ClusterOptions, Machines } from './types.ts';
 
 /** The name of a member: its role and its id, counted from 1, such as `acceptor-2`. */

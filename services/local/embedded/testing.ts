@@ -2,7 +2,7 @@
  * `synod/testing`: an embedded cluster with injected faults and a virtual clock, for your own tests. See README.md in
  * this directory.
  */
-import { checkOptions, oneOf } from '../../../shared/client/arguments.ts';
+import { checkOptions, oneOf } from '#shared/client/arguments.ts';
 import { CLUSTER_OPTIONS } from './cluster.ts';
 import { Members } from './members.ts';
 import { Renewals } from './renewals.ts';

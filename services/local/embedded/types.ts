@@ -1,6 +1,6 @@
 /** The public types of `synod/embedded`. */
-import type { ClientOptions, SynodClient } from '../../../shared/client/index.ts';
-import type { StateMachine } from '../../../shared/machine/state-machine.ts';
+import type { ClientOptions, SynodClient } from '#shared/client/index.ts';
+import type { StateMachine } from '#shared/machine/state-machine.ts';
 
 /** Your state machines by name, or the path of a module that exports them as `machines` (docs/use/state-machines.md). */
 export type Machines = string | Readonly<Record<string, StateMachine>>;

@@ -4,21 +4,21 @@
  * A message to all acceptors is encoded once, and every stream gets the same buffer. Accepts are dropped for a stream
  * whose queue is too long: Paxos tolerates lost messages, and the core resends those that still matter.
  */
-import { messageOf } from '../../../shared/base/errors.ts';
-import { everyBeat } from '../../../shared/base/ticker.ts';
-import type { Configuration } from '../../../shared/membership/configuration.ts';
-import type { ClusterMembers } from '../../../shared/membership/member-list.ts';
-import type { ToAcceptor } from '../../../shared/paxos/messages.ts';
-import type { ProposerEvent } from '../../../shared/paxos/proposer/proposer.ts';
-import { Member } from '../../../shared/host/member.ts';
-import type { MemberPorts, MemberStream } from '../../../shared/host/member.ts';
-import { decodeSessionResponse, encodeSessionHello, encodeToAcceptor } from '../../../shared/wire/codec/acceptor.ts';
-import { joinFrames } from '../../../shared/wire/codec/framing.ts';
-import { writeHeader } from '../../../shared/wire/codec/header.ts';
-import { pulseOf } from '../../../shared/wire/codec/pulse.ts';
-import { AcceptorServiceService } from '../../../shared/wire/gen/synod/v1/acceptor_service.ts';
-import type { Link } from '../../../shared/wire/gen/synod/v1/common.ts';
-import { raw } from '../../../shared/wire/raw.ts';
+import { messageOf } from '#shared/base/errors.ts';
+import { everyBeat } from '#shared/base/ticker.ts';
+import type { Configuration } from '#shared/membership/configuration.ts';
+import type { ClusterMembers } from '#shared/membership/member-list.ts';
+import type { ToAcceptor } from '#shared/paxos/messages.ts';
+import type { ProposerEvent } from '#shared/paxos/proposer/proposer.ts';
+import { Member } from '#shared/host/member.ts';
+import type { MemberPorts, MemberStream } from '#shared/host/member.ts';
+import { decodeSessionResponse, encodeSessionHello, encodeToAcceptor } from '#shared/wire/codec/acceptor.ts';
+import { joinFrames } from '#shared/wire/codec/framing.ts';
+import { writeHeader } from '#shared/wire/codec/header.ts';
+import { pulseOf } from '#shared/wire/codec/pulse.ts';
+import { AcceptorServiceService } from '#shared/wire/gen/synod/v1/acceptor_service.ts';
+import type { Link } from '#shared/wire/gen/synod/v1/common.ts';
+import { raw } from '#shared/wire/raw.ts';
 import { WINDOW_BYTES } from '../window.ts';
 
 export interface LinkPorts extends MemberPorts {

@@ -3,27 +3,27 @@
  * that acceptors have trimmed. Any learner can answer. The proposer asks the learner that answered last, and hedges
  * with another one after a short delay.
  */
-import { SynodError, messageOf, shortened } from '../../../shared/base/errors.ts';
-import type { Budget } from '../../../shared/base/budget.ts';
-import { LIMITS } from '../../../shared/base/limits.ts';
-import type { Scheduler } from '../../../shared/base/scheduler.ts';
-import type { Timing } from '../../../shared/base/timing.ts';
-import { encodeEntry } from '../../../shared/machine/entry.ts';
-import type { ProposerEvent } from '../../../shared/paxos/proposer/proposer.ts';
-import type { Configuration } from '../../../shared/membership/configuration.ts';
-import { groupOf, owns } from '../../../shared/membership/groups.ts';
-import type { StatusSource } from '../../../shared/host/discovery/arrival.ts';
-import { Member } from '../../../shared/host/member.ts';
-import type { MemberPorts } from '../../../shared/host/member.ts';
-import { hexOf, ID_BYTES } from '../../../shared/wire/codec/fields.ts';
-import { readConfiguration } from '../../../shared/wire/codec/configuration.ts';
-import type { Configuration as WireConfiguration } from '../../../shared/wire/gen/synod/v1/configuration.ts';
-import { writeHeader } from '../../../shared/wire/codec/header.ts';
-import type { Link } from '../../../shared/wire/gen/synod/v1/common.ts';
-import type { LearnedEntry } from '../../../shared/wire/gen/synod/v1/learner.ts';
-import { LearnerServiceService } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
-import { EntryKind } from '../../../shared/wire/gen/synod/v1/values.ts';
-import { everyBeat } from '../../../shared/base/ticker.ts';
+import { SynodError, messageOf, shortened } from '#shared/base/errors.ts';
+import type { Budget } from '#shared/base/budget.ts';
+import { LIMITS } from '#shared/base/limits.ts';
+import type { Scheduler } from '#shared/base/scheduler.ts';
+import type { Timing } from '#shared/base/timing.ts';
+import { encodeEntry } from '#shared/machine/entry.ts';
+import type { ProposerEvent } from '#shared/paxos/proposer/proposer.ts';
+import type { Configuration } from '#shared/membership/configuration.ts';
+import { groupOf, owns } from '#shared/membership/groups.ts';
+import type { StatusSource } from '#shared/host/discovery/arrival.ts';
+import { Member } from '#shared/host/member.ts';
+import type { MemberPorts } from '#shared/host/member.ts';
+import { hexOf, ID_BYTES } from '#shared/wire/codec/fields.ts';
+import { readConfiguration } from '#shared/wire/codec/configuration.ts';
+import type { Configuration as WireConfiguration } from '#shared/wire/gen/synod/v1/configuration.ts';
+import { writeHeader } from '#shared/wire/codec/header.ts';
+import type { Link } from '#shared/wire/gen/synod/v1/common.ts';
+import type { LearnedEntry } from '#shared/wire/gen/synod/v1/learner.ts';
+import { LearnerServiceService } from '#shared/wire/gen/synod/v1/learner_service.ts';
+import { EntryKind } from '#shared/wire/gen/synod/v1/values.ts';
+import { everyBeat } from '#shared/base/ticker.ts';
 import { readMs, SessionTables } from '../session-tables.ts';
 import type { Table, TableRequest } from '../session-tables.ts';
 

@@ -1,11 +1,11 @@
 /** The connections of a proposer: to the acceptors, the other proposers and the learners. */
-import { addressesOf } from '../../../shared/membership/configuration.ts';
-import type { Configuration } from '../../../shared/membership/configuration.ts';
-import type { StatusSource } from '../../../shared/host/discovery/arrival.ts';
-import type { ListedDirectory } from '../../../shared/host/discovery/listed-directory.ts';
-import type { ClusterMembers } from '../../../shared/membership/member-list.ts';
-import { headerIn } from '../../../shared/wire/codec/header.ts';
-import type { Link } from '../../../shared/wire/gen/synod/v1/common.ts';
+import { addressesOf } from '#shared/membership/configuration.ts';
+import type { Configuration } from '#shared/membership/configuration.ts';
+import type { StatusSource } from '#shared/host/discovery/arrival.ts';
+import type { ListedDirectory } from '#shared/host/discovery/listed-directory.ts';
+import type { ClusterMembers } from '#shared/membership/member-list.ts';
+import { headerIn } from '#shared/wire/codec/header.ts';
+import type { Link } from '#shared/wire/gen/synod/v1/common.ts';
 import { AcceptorLinks } from './acceptors.ts';
 import type { LinkPorts } from './acceptors.ts';
 import { LearnerLinks } from './learners.ts';

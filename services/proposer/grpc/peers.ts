@@ -2,20 +2,20 @@
  * Streams between proposers. Each proposer opens two connections to every other one: one for heartbeats and its list of
  * led logs, and one for forwarded proposals and their answers. So large proposals never delay a heartbeat.
  */
-import { SynodError } from '../../../shared/base/errors.ts';
-import type { Forward, PeerMessage } from '../../../shared/paxos/peers.ts';
-import type { StatusSource } from '../../../shared/host/discovery/arrival.ts';
-import { Member } from '../../../shared/host/member.ts';
-import type { MemberStream } from '../../../shared/host/member.ts';
-import { checkHeader } from '../../../shared/wire/codec/header.ts';
-import type { Expected, Header } from '../../../shared/wire/codec/header.ts';
-import { decodePeerFrame, encodePeerHello, encodePeerMessages } from '../../../shared/wire/codec/peers.ts';
-import type { Link } from '../../../shared/wire/gen/synod/v1/common.ts';
-import { PeerServiceService } from '../../../shared/wire/gen/synod/v1/peer_service.ts';
-import { raw } from '../../../shared/wire/raw.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import type { Forward, PeerMessage } from '#shared/paxos/peers.ts';
+import type { StatusSource } from '#shared/host/discovery/arrival.ts';
+import { Member } from '#shared/host/member.ts';
+import type { MemberStream } from '#shared/host/member.ts';
+import { checkHeader } from '#shared/wire/codec/header.ts';
+import type { Expected, Header } from '#shared/wire/codec/header.ts';
+import { decodePeerFrame, encodePeerHello, encodePeerMessages } from '#shared/wire/codec/peers.ts';
+import type { Link } from '#shared/wire/gen/synod/v1/common.ts';
+import { PeerServiceService } from '#shared/wire/gen/synod/v1/peer_service.ts';
+import { raw } from '#shared/wire/raw.ts';
 import { QUEUE_BYTES, VALUE_QUEUE_BYTES } from './acceptors.ts';
 import type { LinkPorts } from './acceptors.ts';
-import type { Call, Listener, Stream } from '../../../shared/wire/calls.ts';
+import type { Call, Listener, Stream } from '#shared/wire/calls.ts';
 
 type PeerStream = MemberStream<PeerMessage, Buffer, Buffer, ReturnType<typeof decodePeerFrame>>;
 

@@ -1,5 +1,5 @@
 /** What a process needs to run the proposer, alone or in `synod node`. */
-import type { RoleProgram } from '../../../shared/host/main.ts';
+import type { RoleProgram } from '#shared/host/main.ts';
 import { proposerSettings } from '../config.ts';
 import { startProposer } from './start.ts';
 

@@ -1,19 +1,19 @@
 /** Implements the gRPC methods of ProposerService and PeerService on top of a `ProposerNode`. */
-import { SynodError } from '../../../shared/base/errors.ts';
-import { service } from '../../../shared/rpc/methods.ts';
-import type { ServedService } from '../../../shared/rpc/methods.ts';
-import type { Host } from '../../../shared/host/host.ts';
-import { reachNewcomer } from '../../../shared/host/newcomer.ts';
-import { SortedNames } from '../../../shared/base/sorted-names.ts';
-import { ANY_ROLE, checkHeader, readClientHeader, readHeader, writeHeader } from '../../../shared/wire/codec/header.ts';
-import type { Expected } from '../../../shared/wire/codec/header.ts';
-import { readHistoryRequest } from '../../../shared/wire/codec/history.ts';
-import { readFinish } from '../../../shared/wire/codec/peers.ts';
-import type { FinishRequest, FinishResponse } from '../../../shared/wire/gen/synod/v1/peer_service.ts';
-import { PeerServiceService } from '../../../shared/wire/gen/synod/v1/peer_service.ts';
-import { withSharedAnswers, withSharedWriter } from '../../../shared/wire/encoded.ts';
-import { ProposeResponse, ProposerServiceService } from '../../../shared/wire/gen/synod/v1/proposer_service.ts';
-import { raw, served } from '../../../shared/wire/raw.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import { service } from '#shared/rpc/methods.ts';
+import type { ServedService } from '#shared/rpc/methods.ts';
+import type { Host } from '#shared/host/host.ts';
+import { reachNewcomer } from '#shared/host/newcomer.ts';
+import { SortedNames } from '#shared/base/sorted-names.ts';
+import { ANY_ROLE, checkHeader, readClientHeader, readHeader, writeHeader } from '#shared/wire/codec/header.ts';
+import type { Expected } from '#shared/wire/codec/header.ts';
+import { readHistoryRequest } from '#shared/wire/codec/history.ts';
+import { readFinish } from '#shared/wire/codec/peers.ts';
+import type { FinishRequest, FinishResponse } from '#shared/wire/gen/synod/v1/peer_service.ts';
+import { PeerServiceService } from '#shared/wire/gen/synod/v1/peer_service.ts';
+import { withSharedAnswers, withSharedWriter } from '#shared/wire/encoded.ts';
+import { ProposeResponse, ProposerServiceService } from '#shared/wire/gen/synod/v1/proposer_service.ts';
+import { raw, served } from '#shared/wire/raw.ts';
 import { proposerActivity } from '../metrics.ts';
 import type { ProposerNode } from '../node.ts';
 import type { PeerLinks } from './peers.ts';
@@ -22,8 +22,8 @@ import { checkClient, Propose } from '../propose.ts';
 import type { ProposePorts } from '../propose.ts';
 import { logsResponse, statusResponse } from '../status.ts';
 import type { StatusParts } from '../status.ts';
-import type { BidiHandler, Call, UnaryHandler } from '../../../shared/wire/calls.ts';
-import { memo } from '../../../shared/process/memo.ts';
+import type { BidiHandler, Call, UnaryHandler } from '#shared/wire/calls.ts';
+import { memo } from '#shared/process/memo.ts';
 
 const CLIENT_DEFINITION = {
   ...ProposerServiceService,

@@ -2,11 +2,11 @@
 import { createReadStream } from 'node:fs';
 import { readdir, rm, stat, writeFile } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
-import { diskErrorCode } from '../../base/disk.ts';
-import { SynodError } from '../../base/errors.ts';
-import { isSystemFile } from '../../base/system-files.ts';
-import { directoryError } from '../../process/disk-error.ts';
-import { makeDirectory, replaceFileWith, syncDirectory } from '../../process/files.ts';
+import { diskErrorCode } from '#shared/base/disk.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import { isSystemFile } from '#shared/base/system-files.ts';
+import { directoryError } from '#shared/process/disk-error.ts';
+import { makeDirectory, replaceFileWith, syncDirectory } from '#shared/process/files.ts';
 import type { Content, StoredFile, Target } from './port.ts';
 
 const DRAFT = '.synod-draft.';

@@ -10,8 +10,8 @@
  */
 import { createCipheriv, createDecipheriv, createHash, hkdfSync, randomBytes } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
-import { messageOf, SynodError } from '../../base/errors.ts';
-import { decodeFile } from '../../base/text.ts';
+import { messageOf, SynodError } from '#shared/base/errors.ts';
+import { decodeFile } from '#shared/base/text.ts';
 import { inPieces } from './pieces.ts';
 import type { Content, Target } from './port.ts';
 

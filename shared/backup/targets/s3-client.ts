@@ -8,7 +8,7 @@ import { Agent as HttpAgent } from 'node:http';
 import { Agent as HttpsAgent } from 'node:https';
 import * as s3 from '@aws-sdk/client-s3';
 import { getProfileName, parseKnownFiles } from '@smithy/core/config';
-import { messageOf, SynodError } from '../../base/errors.ts';
+import { messageOf, SynodError } from '#shared/base/errors.ts';
 
 /** Timeouts in milliseconds. Without them, the SDK would wait for ever for an unresponsive server. */
 const TIMEOUTS = { connectionTimeout: 10_000, socketTimeout: 60_000 };

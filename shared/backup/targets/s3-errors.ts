@@ -1,6 +1,6 @@
 /** Classifies S3 errors as transient or permanent, and names the setting to check. */
 import * as s3 from '@aws-sdk/client-s3';
-import { messageOf, SynodError } from '../../base/errors.ts';
+import { messageOf, SynodError } from '#shared/base/errors.ts';
 
 /** Each pattern is matched against the name, the code and the message of an error. The first match counts. */
 const WRONG_SETTINGS: readonly (readonly [pattern: RegExp, advice: string])[] = [

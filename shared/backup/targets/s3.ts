@@ -2,7 +2,7 @@
 import { hash } from 'node:crypto';
 import { extname } from 'node:path/posix';
 import * as s3 from '@aws-sdk/client-s3';
-import { SynodError } from '../../base/errors.ts';
+import { SynodError } from '#shared/base/errors.ts';
 import { inPieces } from './pieces.ts';
 import type { Content, StoredFile, Target } from './port.ts';
 import { createClient } from './s3-client.ts';

@@ -1,6 +1,6 @@
 /** Makes a `StateMachine` from a typed definition. Callers send `{"NAME": INPUT}`, for commands and queries alike. */
-import { decodeSoundText } from '../../base/text.ts';
-import { decodeJson, encodeJson } from '../../machine/json.ts';
+import { decodeSoundText } from '#shared/base/text.ts';
+import { decodeJson, encodeJson } from '#shared/machine/json.ts';
 import { EVENTS, readEvents } from './events.ts';
 import { runCommand, runQuery } from './transaction.ts';
 import type { LoggedCommand } from './transaction.ts';

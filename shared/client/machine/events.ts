@@ -2,8 +2,8 @@
  * Stores the events of a typed machine as rows next to its tables, so that they are copied, compared and backed up
  * together.
  */
-import { decodeJson, encodeJson, encodeText } from '../../machine/json.ts';
-import type { ReadableRows, WritableRows } from '../../machine/state-machine.ts';
+import { decodeJson, encodeJson, encodeText } from '#shared/machine/json.ts';
+import type { ReadableRows, WritableRows } from '#shared/machine/state-machine.ts';
 import type { Emitted } from './types.ts';
 import { BadValue, requireJson } from './values.ts';
 

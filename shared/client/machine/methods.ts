@@ -1,6 +1,6 @@
 /** Builds one method for each command and query of a typed machine, for a cluster's client and for `testMachine`. */
-import { decodeJson, encodeJson } from '../../machine/json.ts';
-import { ClientError } from '../../rpc/call-error.ts';
+import { decodeJson, encodeJson } from '#shared/machine/json.ts';
+import { ClientError } from '#shared/rpc/call-error.ts';
 import type { CallOptions, RequestOptions } from '../types.ts';
 import type { AnyDefinition, Machine, MachineClient } from './types.ts';
 import { requireJsonArgument } from './values.ts';

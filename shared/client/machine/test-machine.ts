@@ -1,10 +1,10 @@
 /** Runs a typed machine without a cluster, as two learners that must agree. */
-import { bytesEqual } from '../../base/batch.ts';
-import { copyOf, textOfBytes } from '../../base/bytes.ts';
-import { decodeText } from '../../base/text.ts';
-import { decodeJson } from '../../machine/json.ts';
-import type { Row, StateMachine, WritableRows } from '../../machine/state-machine.ts';
-import { ClientError } from '../../rpc/call-error.ts';
+import { bytesEqual } from '#shared/base/batch.ts';
+import { copyOf, textOfBytes } from '#shared/base/bytes.ts';
+import { decodeText } from '#shared/base/text.ts';
+import { decodeJson } from '#shared/machine/json.ts';
+import type { Row, StateMachine, WritableRows } from '#shared/machine/state-machine.ts';
+import { ClientError } from '#shared/rpc/call-error.ts';
 import { withoutAmbientInput } from './ambient.ts';
 import { checkCommand } from './define.ts';
 import { readEvents } from './events.ts';

@@ -1,8 +1,8 @@
 /** Runs one command or query of a typed machine on its rows. A refusal undoes what the command has changed. */
-import { compareBytes } from '../../base/batch.ts';
-import { decodeText } from '../../base/text.ts';
-import { decodeJson, encodeJson, encodeText } from '../../machine/json.ts';
-import type { ReadableRows, WritableRows } from '../../machine/state-machine.ts';
+import { compareBytes } from '#shared/base/batch.ts';
+import { decodeText } from '#shared/base/text.ts';
+import { decodeJson, encodeJson, encodeText } from '#shared/machine/json.ts';
+import type { ReadableRows, WritableRows } from '#shared/machine/state-machine.ts';
 import { appendEvent } from './events.ts';
 import type { AnyDefinition, ReadonlyTable, Schema, Table } from './types.ts';
 import { BadValue, encodeValue, requireJson, validate } from './values.ts';

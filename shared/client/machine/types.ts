@@ -1,5 +1,5 @@
 /** The types of state machines that are written with `defineMachine`. */
-import type { StateMachine } from '../../machine/state-machine.ts';
+import type { StateMachine } from '#shared/machine/state-machine.ts';
 import type { RequestOptions } from '../types.ts';
 
 /** A schema of any library that follows Standard Schema, such as Zod, Valibot or ArkType. It must not be asynchronous. */

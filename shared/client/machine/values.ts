@@ -1,5 +1,5 @@
 /** Validates the values of a typed machine, which must be JSON and match their schema. */
-import { encodeText } from '../../machine/json.ts';
+import { encodeText } from '#shared/machine/json.ts';
 import type { Schema } from './types.ts';
 
 /**

@@ -1,9 +1,9 @@
 /** Helpers for verifying which store a connection leads to. */
 import type { ServiceError } from '@grpc/grpc-js';
-import type { Connection } from '../../rpc/connection.ts';
-import type { CallTuning } from '../../rpc/tuning.ts';
-import { WatchCreateRequest, WatchService } from '../../wire/gen-store/etcd/rpc.ts';
-import type { ResponseHeader, WatchResponse } from '../../wire/gen-store/etcd/rpc.ts';
+import type { Connection } from '#shared/rpc/connection.ts';
+import type { CallTuning } from '#shared/rpc/tuning.ts';
+import { WatchCreateRequest, WatchService } from '#shared/wire/gen-store/etcd/rpc.ts';
+import type { ResponseHeader, WatchResponse } from '#shared/wire/gen-store/etcd/rpc.ts';
 import { ClientError, closedError } from '../errors.ts';
 
 /** A watch request with an empty range, which gets a response header but creates no watch. */

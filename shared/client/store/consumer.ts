@@ -2,10 +2,10 @@
  * A reader of a log, or of a machine's events, that keeps its position in a key of the store. A commit advances the
  * position by compare-and-set, in one transaction with the caller's own writes.
  */
-import { newId } from '../../process/clock.ts';
-import type { KeyValue } from '../../wire/gen-store/etcd/kv.ts';
-import { KVService } from '../../wire/gen-store/etcd/rpc.ts';
-import type { TxnRequest, TxnResponse } from '../../wire/gen-store/etcd/rpc.ts';
+import { newId } from '#shared/process/clock.ts';
+import type { KeyValue } from '#shared/wire/gen-store/etcd/kv.ts';
+import { KVService } from '#shared/wire/gen-store/etcd/rpc.ts';
+import type { TxnRequest, TxnResponse } from '#shared/wire/gen-store/etcd/rpc.ts';
 import { CALL, LIST, TEXT, checkArgument, checkOptions } from '../arguments.ts';
 import type { Kinds } from '../arguments.ts';
 import { ClientError } from '../errors.ts';

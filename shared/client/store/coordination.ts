@@ -1,5 +1,5 @@
 /** The public leases, locks and elections, built on `HeldLease` and the lock queue. */
-import type { KeyValue as WireKeyValue } from '../../wire/gen-store/etcd/kv.ts';
+import type { KeyValue as WireKeyValue } from '#shared/wire/gen-store/etcd/kv.ts';
 import { CALL, CALLBACK, DURATION, SIGNAL, encodeArgument, checkArgument, checkOptions } from '../arguments.ts';
 import type { Kinds } from '../arguments.ts';
 import { ClientError } from '../errors.ts';

@@ -1,11 +1,11 @@
 /** Translates the errors of a store into readable messages and reasons, and decides whether a retry may help. */
-import { DEFAULT_TIMING } from '../../base/timing.ts';
-import { LOCAL_READ_ADVICE, hasReason } from '../../base/errors.ts';
-import type { Reason } from '../../base/reasons.ts';
-import { isTransient } from '../../base/retry.ts';
-import type { Connection } from '../../rpc/connection.ts';
-import { OUTCOME_TRAILER } from '../../wire/status.ts';
-import type { ReceivedStatus } from '../../wire/status.ts';
+import { DEFAULT_TIMING } from '#shared/base/timing.ts';
+import { LOCAL_READ_ADVICE, hasReason } from '#shared/base/errors.ts';
+import type { Reason } from '#shared/base/reasons.ts';
+import { isTransient } from '#shared/base/retry.ts';
+import type { Connection } from '#shared/rpc/connection.ts';
+import { OUTCOME_TRAILER } from '#shared/wire/status.ts';
+import type { ReceivedStatus } from '#shared/wire/status.ts';
 import { ClientError, errorReader } from '../errors.ts';
 
 /** The names of the caller's settings, for the advice in error messages. */

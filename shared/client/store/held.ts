@@ -1,9 +1,9 @@
 /** A lease that the client keeps renewing while it holds keys, a lock, or the leadership of an election. */
 import { setMaxListeners } from 'node:events';
-import { realClock, TIMER_MS_MAX } from '../../process/clock.ts';
-import { KVService, LeaseService, RangeRequest } from '../../wire/gen-store/etcd/rpc.ts';
+import { realClock, TIMER_MS_MAX } from '#shared/process/clock.ts';
+import { KVService, LeaseService, RangeRequest } from '#shared/wire/gen-store/etcd/rpc.ts';
 import { ClientError } from '../errors.ts';
-import { sleep } from '../../base/retry.ts';
+import { sleep } from '#shared/base/retry.ts';
 import { cancellationError } from '../streams.ts';
 import type { CallOptions } from '../types.ts';
 import { within } from '../waiting.ts';

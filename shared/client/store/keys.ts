@@ -1,11 +1,11 @@
 /**
  * Reads ranges of keys page by page at one revision, so that only one page is in memory however many keys there are.
  */
-import { after } from '../../base/bytes.ts';
-import { hasReason } from '../../base/errors.ts';
-import type { KeyValue } from '../../wire/gen-store/etcd/kv.ts';
-import { KVService, RangeRequest } from '../../wire/gen-store/etcd/rpc.ts';
-import type { RangeResponse } from '../../wire/gen-store/etcd/rpc.ts';
+import { after } from '#shared/base/bytes.ts';
+import { hasReason } from '#shared/base/errors.ts';
+import type { KeyValue } from '#shared/wire/gen-store/etcd/kv.ts';
+import { KVService, RangeRequest } from '#shared/wire/gen-store/etcd/rpc.ts';
+import type { RangeResponse } from '#shared/wire/gen-store/etcd/rpc.ts';
 import type { StoreClient } from './client.ts';
 
 /**

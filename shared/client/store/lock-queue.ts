@@ -3,16 +3,16 @@
  * lock. The client does the waiting itself instead of calling etcd's Lock service, so that it keeps its place when a
  * learner fails.
  */
-import { hasReason } from '../../base/errors.ts';
-import { realClock } from '../../process/clock.ts';
-import type { KeyValue } from '../../wire/gen-store/etcd/kv.ts';
+import { hasReason } from '#shared/base/errors.ts';
+import { realClock } from '#shared/process/clock.ts';
+import type { KeyValue } from '#shared/wire/gen-store/etcd/kv.ts';
 import {
   KVService,
   RangeRequest,
   RangeRequest_SortOrder as Order,
   RangeRequest_SortTarget as Target,
-} from '../../wire/gen-store/etcd/rpc.ts';
-import type { RequestOp } from '../../wire/gen-store/etcd/rpc.ts';
+} from '#shared/wire/gen-store/etcd/rpc.ts';
+import type { RequestOp } from '#shared/wire/gen-store/etcd/rpc.ts';
 import { ClientError } from '../errors.ts';
 import { cancellationError, linkedTo } from '../streams.ts';
 import type { CallOptions } from '../types.ts';

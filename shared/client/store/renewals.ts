@@ -1,8 +1,8 @@
 /** Renews leases. Each round of renewals uses a short-lived stream of its own. */
-import type { Connection } from '../../rpc/connection.ts';
-import type { CallTuning } from '../../rpc/tuning.ts';
-import { LeaseService } from '../../wire/gen-store/etcd/rpc.ts';
-import type { LeaseKeepAliveResponse } from '../../wire/gen-store/etcd/rpc.ts';
+import type { Connection } from '#shared/rpc/connection.ts';
+import type { CallTuning } from '#shared/rpc/tuning.ts';
+import { LeaseService } from '#shared/wire/gen-store/etcd/rpc.ts';
+import type { LeaseKeepAliveResponse } from '#shared/wire/gen-store/etcd/rpc.ts';
 import { ClientError, messagesOf } from '../errors.ts';
 import type { StoreClient } from './client.ts';
 

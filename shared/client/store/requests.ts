@@ -2,9 +2,9 @@
  * Converts the public conditions and operations to etcd's messages, and etcd's key-values back. An invalid argument
  * throws a TypeError before anything is sent.
  */
-import type { KeyValue as WireKeyValue } from '../../wire/gen-store/etcd/kv.ts';
-import { Compare, Compare_CompareTarget as Target, PutRequest, RangeRequest } from '../../wire/gen-store/etcd/rpc.ts';
-import type { RequestOp, TxnRequest, TxnResponse } from '../../wire/gen-store/etcd/rpc.ts';
+import type { KeyValue as WireKeyValue } from '#shared/wire/gen-store/etcd/kv.ts';
+import { Compare, Compare_CompareTarget as Target, PutRequest, RangeRequest } from '#shared/wire/gen-store/etcd/rpc.ts';
+import type { RequestOp, TxnRequest, TxnResponse } from '#shared/wire/gen-store/etcd/rpc.ts';
 import { BYTES, FLAG, LEASE, LIST, SLOT, encodeArgument, checkOptions } from '../arguments.ts';
 import type { Kinds } from '../arguments.ts';
 import { spanOf } from './keys.ts';

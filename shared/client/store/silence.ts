@@ -4,12 +4,12 @@
  * that was merely late, detection is left to the pings for a while. Otherwise a watch would keep moving, and each move
  * restarts the transfer of its current revision.
  */
-import { DEFAULT_TIMING } from '../../base/timing.ts';
-import { isTransient } from '../../base/retry.ts';
-import { realClock } from '../../process/clock.ts';
-import type { Connection } from '../../rpc/connection.ts';
-import type { Clock } from '../../base/clock.ts';
-import { ClusterService } from '../../wire/gen-store/etcd/rpc.ts';
+import { DEFAULT_TIMING } from '#shared/base/timing.ts';
+import { isTransient } from '#shared/base/retry.ts';
+import { realClock } from '#shared/process/clock.ts';
+import type { Connection } from '#shared/rpc/connection.ts';
+import type { Clock } from '#shared/base/clock.ts';
+import { ClusterService } from '#shared/wire/gen-store/etcd/rpc.ts';
 import { ClientError } from '../errors.ts';
 
 /** An address counts as silent after this many milliseconds without a reply. */

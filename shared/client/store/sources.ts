@@ -2,12 +2,12 @@
  * The sources that a consumer can read: the entries of a log, or the events of a state machine. Both throw instead of
  * skipping items that have been discarded.
  */
-import { hasReason } from '../../base/errors.ts';
-import type { SynodError } from '../../base/errors.ts';
-import { isTransient, retry } from '../../base/retry.ts';
-import { decodeJson, encodeJson } from '../../machine/json.ts';
-import { machineLog } from '../../machine/machines.ts';
-import { realClock } from '../../process/clock.ts';
+import { hasReason } from '#shared/base/errors.ts';
+import type { SynodError } from '#shared/base/errors.ts';
+import { isTransient, retry } from '#shared/base/retry.ts';
+import { decodeJson, encodeJson } from '#shared/machine/json.ts';
+import { machineLog } from '#shared/machine/machines.ts';
+import { realClock } from '#shared/process/clock.ts';
 import { MS_MAX } from '../arguments.ts';
 import { ClientError } from '../errors.ts';
 import { EVENTS } from '../machine/events.ts';

@@ -1,7 +1,7 @@
 /** The public key-value API: reads, writes and watches. */
-import { Event_EventType } from '../../wire/gen-store/etcd/kv.ts';
-import { KVService, RangeRequest } from '../../wire/gen-store/etcd/rpc.ts';
-import type { RangeResponse, TxnResponse } from '../../wire/gen-store/etcd/rpc.ts';
+import { Event_EventType } from '#shared/wire/gen-store/etcd/kv.ts';
+import { KVService, RangeRequest } from '#shared/wire/gen-store/etcd/rpc.ts';
+import type { RangeResponse, TxnResponse } from '#shared/wire/gen-store/etcd/rpc.ts';
 import { BYTES, CALL, CALLBACK, FLAG, LEASE, POSITIVE, checkArgument, checkOptions } from '../arguments.ts';
 import type { Kinds } from '../arguments.ts';
 import { CompactedError } from '../errors.ts';

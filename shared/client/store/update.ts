@@ -1,10 +1,10 @@
 /** A read-modify-write of a JSON value, which starts again if another client has written the key in between. */
-import { messageOf } from '../../base/errors.ts';
-import { sleep } from '../../base/retry.ts';
-import { decodeSoundText } from '../../base/text.ts';
-import { realClock } from '../../process/clock.ts';
-import type { KeyValue } from '../../wire/gen-store/etcd/kv.ts';
-import { KVService, RangeRequest } from '../../wire/gen-store/etcd/rpc.ts';
+import { messageOf } from '#shared/base/errors.ts';
+import { sleep } from '#shared/base/retry.ts';
+import { decodeSoundText } from '#shared/base/text.ts';
+import { realClock } from '#shared/process/clock.ts';
+import type { KeyValue } from '#shared/wire/gen-store/etcd/kv.ts';
+import { KVService, RangeRequest } from '#shared/wire/gen-store/etcd/rpc.ts';
 import { ClientError } from '../errors.ts';
 import { requireJsonArgument } from '../machine/values.ts';
 import { callBackoff } from '../retry.ts';

@@ -1,16 +1,16 @@
 /** Watches keys for past and future changes, and resumes at another address after a failure. */
-import { DEFAULT_TIMING } from '../../base/timing.ts';
-import { hasReason } from '../../base/errors.ts';
-import { sleep } from '../../base/retry.ts';
+import { DEFAULT_TIMING } from '#shared/base/timing.ts';
+import { hasReason } from '#shared/base/errors.ts';
+import { sleep } from '#shared/base/retry.ts';
 import type { ClientDuplexStream } from '@grpc/grpc-js';
-import { realClock } from '../../process/clock.ts';
-import type { Connection } from '../../rpc/connection.ts';
+import { realClock } from '#shared/process/clock.ts';
+import type { Connection } from '#shared/rpc/connection.ts';
 import { ClientError, CompactedError, messagesOf } from '../errors.ts';
 import { callBackoff } from '../retry.ts';
 import { cancellationError, linkedTo } from '../streams.ts';
-import type { Event } from '../../wire/gen-store/etcd/kv.ts';
-import { WatchCreateRequest, WatchService } from '../../wire/gen-store/etcd/rpc.ts';
-import type { WatchRequest, WatchResponse } from '../../wire/gen-store/etcd/rpc.ts';
+import type { Event } from '#shared/wire/gen-store/etcd/kv.ts';
+import { WatchCreateRequest, WatchService } from '#shared/wire/gen-store/etcd/rpc.ts';
+import type { WatchRequest, WatchResponse } from '#shared/wire/gen-store/etcd/rpc.ts';
 import { within } from '../waiting.ts';
 import { WITH_LEADER } from './client.ts';
 import type { StoreClient } from './client.ts';

@@ -12,15 +12,15 @@
  * soon after it reaches the acceptors. No clients are routed to acceptors, so an acceptor can afford to consider every
  * report (`isPatient`).
  */
-import { messageOf } from '../../base/errors.ts';
-import type { SynodError } from '../../base/errors.ts';
-import type { Clock } from '../../base/clock.ts';
-import type { Log } from '../../base/log.ts';
-import { ROLES } from '../../wire/codec/header.ts';
-import type { Role as RoleName } from '../../wire/codec/header.ts';
-import type { Header, Link, Process, Role } from '../../wire/gen/synod/v1/common.ts';
-import { DEFAULT_TIMING } from '../../base/timing.ts';
-import type { Timing } from '../../base/timing.ts';
+import { messageOf } from '#shared/base/errors.ts';
+import type { SynodError } from '#shared/base/errors.ts';
+import type { Clock } from '#shared/base/clock.ts';
+import type { Log } from '#shared/base/log.ts';
+import { ROLES } from '#shared/wire/codec/header.ts';
+import type { Role as RoleName } from '#shared/wire/codec/header.ts';
+import type { Header, Link, Process, Role } from '#shared/wire/gen/synod/v1/common.ts';
+import { DEFAULT_TIMING } from '#shared/base/timing.ts';
+import type { Timing } from '#shared/base/timing.ts';
 
 /** The fields of a member's `Status` response that discovery uses. */
 export interface MemberStatus {

@@ -3,10 +3,10 @@
  * configuration and report it in their status. Only acceptors are trusted, so a learner's report is just a hint about
  * which acceptors to ask.
  */
-import { messageOf } from '../../base/errors.ts';
-import { addressesOf } from '../../membership/configuration.ts';
-import type { Configuration } from '../../membership/configuration.ts';
-import { readConfiguration } from '../../wire/codec/configuration.ts';
+import { messageOf } from '#shared/base/errors.ts';
+import { addressesOf } from '#shared/membership/configuration.ts';
+import type { Configuration } from '#shared/membership/configuration.ts';
+import { readConfiguration } from '#shared/wire/codec/configuration.ts';
 import { Member } from '../member.ts';
 import type { MemberPorts } from '../member.ts';
 import type { StatusSource } from './arrival.ts';

@@ -1,11 +1,11 @@
-import type { Log } from '../../base/log.ts';
-import { realClock } from '../../process/clock.ts';
-import { isFixed } from '../../process/config/values.ts';
-import type { HostPort, MemberList } from '../../process/config/values.ts';
+import type { Log } from '#shared/base/log.ts';
+import { realClock } from '#shared/process/clock.ts';
+import { isFixed } from '#shared/process/config/values.ts';
+import type { HostPort, MemberList } from '#shared/process/config/values.ts';
 import { DnsDirectory, FixedDirectory } from './directory.ts';
 import type { Directory } from './directory.ts';
 import { DnsLookup } from './dns-lookup.ts';
-import { listens, responds } from '../../rpc/listens.ts';
+import { listens, responds } from '#shared/rpc/listens.ts';
 
 /** The settings of a role that control discovery through DNS. */
 export interface DiscoveryConfig {

@@ -3,13 +3,13 @@
  * polled, so members can appear and move. A member is forgotten only after a long time, because DNS can be down or
  * stale, and does not show whether a member is alive.
  */
-import { SynodError, messageOf } from '../../base/errors.ts';
-import { everyMs } from '../../base/every.ts';
-import type { Clock } from '../../base/clock.ts';
-import type { Log } from '../../base/log.ts';
-import { MEMBERS_MAX } from '../../membership/member-list.ts';
-import { dnsNameText, ID_MAX, memberNumber } from '../../process/config/values.ts';
-import type { DnsName } from '../../process/config/values.ts';
+import { SynodError, messageOf } from '#shared/base/errors.ts';
+import { everyMs } from '#shared/base/every.ts';
+import type { Clock } from '#shared/base/clock.ts';
+import type { Log } from '#shared/base/log.ts';
+import { MEMBERS_MAX } from '#shared/membership/member-list.ts';
+import { dnsNameText, ID_MAX, memberNumber } from '#shared/process/config/values.ts';
+import type { DnsName } from '#shared/process/config/values.ts';
 
 /** The owner of the connections to the members, which is notified of changes. */
 export interface Watcher {

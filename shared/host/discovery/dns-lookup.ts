@@ -6,10 +6,10 @@ import type { SrvRecord } from 'node:dns';
 import { Resolver } from 'node:dns/promises';
 import { readFileSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
-import { SynodError, messageOf } from '../../base/errors.ts';
-import { MEMBERS_MAX } from '../../membership/member-list.ts';
-import { hostPortText } from '../../process/config/values.ts';
-import type { DnsName, HostPort } from '../../process/config/values.ts';
+import { SynodError, messageOf } from '#shared/base/errors.ts';
+import { MEMBERS_MAX } from '#shared/membership/member-list.ts';
+import { hostPortText } from '#shared/process/config/values.ts';
+import type { DnsName, HostPort } from '#shared/process/config/values.ts';
 import { NoAnswer } from './directory.ts';
 import type { MemberLookup, DnsMember } from './directory.ts';
 

@@ -2,8 +2,8 @@
  * R18: the members of a role as a proposer or learner sees them. The cluster's member list decides who is a member. For
  * addresses, the settings or DNS take precedence over that list.
  */
-import { listedIds, resolveAddresses } from '../../membership/member-list.ts';
-import type { ClusterMembers } from '../../membership/member-list.ts';
+import { listedIds, resolveAddresses } from '#shared/membership/member-list.ts';
+import type { ClusterMembers } from '#shared/membership/member-list.ts';
 import type { Directory, Watcher } from './directory.ts';
 
 export class ListedDirectory {

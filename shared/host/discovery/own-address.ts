@@ -6,14 +6,14 @@
  * with a restart. Comparing the address with `--listen` does not work either, because a DNS name, a published port or a
  * proxy may lie in between. So the process calls the listed address and checks who responds.
  */
-import { messageOf } from '../../base/errors.ts';
-import type { Clock } from '../../base/clock.ts';
-import type { Log } from '../../base/log.ts';
-import { readHeader } from '../../wire/codec/header.ts';
-import type { Header } from '../../wire/codec/header.ts';
+import { messageOf } from '#shared/base/errors.ts';
+import type { Clock } from '#shared/base/clock.ts';
+import type { Log } from '#shared/base/log.ts';
+import { readHeader } from '#shared/wire/codec/header.ts';
+import type { Header } from '#shared/wire/codec/header.ts';
 import type { MemberStatus } from './arrival.ts';
-import { DEFAULT_TIMING } from '../../base/timing.ts';
-import type { Timing } from '../../base/timing.ts';
+import { DEFAULT_TIMING } from '#shared/base/timing.ts';
+import type { Timing } from '#shared/base/timing.ts';
 
 export interface OwnAddressOptions {
   readonly header: Header;

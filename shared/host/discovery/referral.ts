@@ -6,7 +6,7 @@
  * no other member or wants this one.
  */
 import type { ArrivalOptions } from './arrival.ts';
-import { DEFAULT_TIMING } from '../../base/timing.ts';
+import { DEFAULT_TIMING } from '#shared/base/timing.ts';
 
 /**
  * How long a member must be not ready before it sends clients away, in milliseconds. This must be longer than a load

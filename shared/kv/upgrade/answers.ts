@@ -2,11 +2,11 @@
  * Enforces the limits on response size and rows read for commands up to version 9. Every learner built the responses to
  * those commands, so their size was limited. It is computed from the keys' metadata before anything changes.
  */
-import { compareBytes } from '../../base/batch.ts';
-import { partitionPoint } from '../../base/search.ts';
-import type { ReadableRows, WritableRows } from '../../machine/state-machine.ts';
-import { RangeRequest_SortTarget as Target } from '../../wire/gen-store/etcd/rpc.ts';
-import type { PutRequest, RangeRequest, RequestOp } from '../../wire/gen-store/etcd/rpc.ts';
+import { compareBytes } from '#shared/base/batch.ts';
+import { partitionPoint } from '#shared/base/search.ts';
+import type { ReadableRows, WritableRows } from '#shared/machine/state-machine.ts';
+import { RangeRequest_SortTarget as Target } from '#shared/wire/gen-store/etcd/rpc.ts';
+import type { PutRequest, RangeRequest, RequestOp } from '#shared/wire/gen-store/etcd/rpc.ts';
 import { boundsOf } from '../bounds.ts';
 import type { Bounds } from '../bounds.ts';
 import { Refusal } from '../errors.ts';

@@ -5,7 +5,7 @@
  *
  * Row keys in the lower bank are as described in `rows.ts`. In the upper bank, `UPPER` is added to their first byte.
  */
-import type { ReadableRows, Row, WritableRows } from '../../machine/state-machine.ts';
+import type { ReadableRows, Row, WritableRows } from '#shared/machine/state-machine.ts';
 import { readHead } from './head.ts';
 import type { Head } from './head.ts';
 import { KIND } from './rows.ts';

@@ -2,7 +2,7 @@
  * Compaction of an old store. Readers lose access to the compacted revisions immediately. Later commands remove the
  * obsolete events a few at a time, so all learners have the same rows after every command, and writes never wait long.
  */
-import type { WritableRows } from '../../machine/state-machine.ts';
+import type { WritableRows } from '#shared/machine/state-machine.ts';
 import { Refusal } from '../errors.ts';
 import type { Place } from '../events.ts';
 import type { Head } from './head.ts';

@@ -2,11 +2,11 @@
  * Copies a store of the layout of 0.3.0 and earlier into the present one. The first command of version 10 does this, at the same slot
  * on every learner, so what it writes is part of the log's fingerprint and must not change.
  */
-import { compareBytes } from '../../base/batch.ts';
-import { decodeJson } from '../../machine/json.ts';
-import type { ReadableRows } from '../../machine/state-machine.ts';
-import { Role, User } from '../../wire/gen-store/etcd/auth.ts';
-import { AlarmRequest_AlarmAction } from '../../wire/gen-store/etcd/rpc.ts';
+import { compareBytes } from '#shared/base/batch.ts';
+import { decodeJson } from '#shared/machine/json.ts';
+import type { ReadableRows } from '#shared/machine/state-machine.ts';
+import { Role, User } from '#shared/wire/gen-store/etcd/auth.ts';
+import { AlarmRequest_AlarmAction } from '#shared/wire/gen-store/etcd/rpc.ts';
 import { keyToBytes, keyToText } from '../bounds.ts';
 import { NO_AUTHOR } from '../events.ts';
 import type { Event } from '../events.ts';

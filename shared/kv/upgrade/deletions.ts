@@ -1,6 +1,6 @@
 /** Counts the keys and bytes that a request's deletions would affect, before anything changes. */
-import type { ReadableRows } from '../../machine/state-machine.ts';
-import type { DeleteRangeRequest, RequestOp } from '../../wire/gen-store/etcd/rpc.ts';
+import type { ReadableRows } from '#shared/machine/state-machine.ts';
+import type { DeleteRangeRequest, RequestOp } from '#shared/wire/gen-store/etcd/rpc.ts';
 import { boundsOf, isWithin, overlap } from '../bounds.ts';
 import type { Bounds } from '../bounds.ts';
 import { Refusal } from '../errors.ts';

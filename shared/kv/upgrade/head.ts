@@ -1,7 +1,7 @@
 /** An old store's own metadata, in one row that every command may change. */
-import { copyOf } from '../../base/bytes.ts';
-import { ByteReader, ByteWriter } from '../../machine/bytes.ts';
-import type { ReadableRows, WritableRows } from '../../machine/state-machine.ts';
+import { copyOf } from '#shared/base/bytes.ts';
+import { ByteReader, ByteWriter } from '#shared/machine/bytes.ts';
+import type { ReadableRows, WritableRows } from '#shared/machine/state-machine.ts';
 import type { Place } from '../events.ts';
 import { readMark, rowKeys, writeMark } from './rows.ts';
 import type { Mark } from './rows.ts';

@@ -3,11 +3,11 @@
  * bank, and one command then makes that bank live. Each install has a unique number, so a duplicate or late step
  * changes nothing that clients see.
  */
-import { decodeJson, encodeJson } from '../../machine/json.ts';
-import type { ReadableRows, WritableRows } from '../../machine/state-machine.ts';
-import type { Install } from '../../wire/gen-store/synod/store/upgrade/v1/command.ts';
-import { InstallResponse } from '../../wire/gen-store/synod/store/v1/install.ts';
-import type { InstallPart, InstallPublish } from '../../wire/gen-store/synod/store/v1/install.ts';
+import { decodeJson, encodeJson } from '#shared/machine/json.ts';
+import type { ReadableRows, WritableRows } from '#shared/machine/state-machine.ts';
+import type { Install } from '#shared/wire/gen-store/synod/store/upgrade/v1/command.ts';
+import { InstallResponse } from '#shared/wire/gen-store/synod/store/v1/install.ts';
+import type { InstallPart, InstallPublish } from '#shared/wire/gen-store/synod/store/v1/install.ts';
 import { Refusal } from '../errors.ts';
 import { firstRevisionAfter } from '../first-revision.ts';
 import { PAGE } from '../steps.ts';

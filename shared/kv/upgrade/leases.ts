@@ -1,8 +1,8 @@
 /** The leases of an old store. They run on the clock that `../lease-clock.ts` describes, and each has a row that says when it is due. */
-import { after } from '../../base/bytes.ts';
-import { idKey } from '../../base/id-key.ts';
-import type { ReadableRows, WritableRows } from '../../machine/state-machine.ts';
-import type { PutRequest } from '../../wire/gen-store/etcd/rpc.ts';
+import { after } from '#shared/base/bytes.ts';
+import { idKey } from '#shared/base/id-key.ts';
+import type { ReadableRows, WritableRows } from '#shared/machine/state-machine.ts';
+import type { PutRequest } from '#shared/wire/gen-store/etcd/rpc.ts';
 import { Refusal } from '../errors.ts';
 import type { Advance } from '../lease-clock.ts';
 import { PAGE } from '../steps.ts';

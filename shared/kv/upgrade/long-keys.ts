@@ -2,8 +2,8 @@
  * A command holds many copies of each key that it deletes, so a long key counts as several against its limits. This
  * rule is turned on (`head.hasLongKeys`) by the first put of a long key in a command of at least this version.
  */
-import type { RequestOp } from '../../wire/gen-store/etcd/rpc.ts';
-import type { Request } from '../../wire/gen-store/synod/store/upgrade/v1/command.ts';
+import type { RequestOp } from '#shared/wire/gen-store/etcd/rpc.ts';
+import type { Request } from '#shared/wire/gen-store/synod/store/upgrade/v1/command.ts';
 import { Refusal } from '../errors.ts';
 import type { Head } from './head.ts';
 import { PLAIN_KEY_BYTES_MAX } from './rows.ts';

@@ -3,12 +3,12 @@
  * or backup may still hold such commands unapplied. Their effects depend on how much they read, and learners compare
  * the resulting rows, so no code in this directory may change what it reads or writes.
  */
-import { LIMITS } from '../../base/limits.ts';
-import type { ReadableRows, StateMachine, WritableRows } from '../../machine/state-machine.ts';
-import { AlarmRequest_AlarmAction, AlarmType } from '../../wire/gen-store/etcd/rpc.ts';
-import type { AlarmMember, AlarmRequest, RequestOp, TxnRequest } from '../../wire/gen-store/etcd/rpc.ts';
-import { Command } from '../../wire/gen-store/synod/store/upgrade/v1/command.ts';
-import type { Request } from '../../wire/gen-store/synod/store/upgrade/v1/command.ts';
+import { LIMITS } from '#shared/base/limits.ts';
+import type { ReadableRows, StateMachine, WritableRows } from '#shared/machine/state-machine.ts';
+import { AlarmRequest_AlarmAction, AlarmType } from '#shared/wire/gen-store/etcd/rpc.ts';
+import type { AlarmMember, AlarmRequest, RequestOp, TxnRequest } from '#shared/wire/gen-store/etcd/rpc.ts';
+import { Command } from '#shared/wire/gen-store/synod/store/upgrade/v1/command.ts';
+import type { Request } from '#shared/wire/gen-store/synod/store/upgrade/v1/command.ts';
 import { Refusal } from '../errors.ts';
 import { packIds } from '../leases.ts';
 import type { Steps } from '../steps.ts';

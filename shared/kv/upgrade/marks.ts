@@ -7,9 +7,9 @@
  * A write to a marked key first writes the key's deletion row, so a mark only ever applies to a key's newest stored
  * state.
  */
-import { compareBytes } from '../../base/batch.ts';
-import { after, joined } from '../../base/bytes.ts';
-import type { ReadableRows } from '../../machine/state-machine.ts';
+import { compareBytes } from '#shared/base/batch.ts';
+import { after, joined } from '#shared/base/bytes.ts';
+import type { ReadableRows } from '#shared/machine/state-machine.ts';
 import type { Bounds } from '../bounds.ts';
 import { isBefore } from '../events.ts';
 import type { KeyState } from '../events.ts';

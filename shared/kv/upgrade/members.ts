@@ -2,9 +2,9 @@
  * The members of an old store, as etcd's clients list them. A learner registers itself (`publish`), or claims a member
  * that an operator has added for it. As in etcd, an added member has no name until it is claimed.
  */
-import type { ReadableRows, WritableRows } from '../../machine/state-machine.ts';
-import { Member } from '../../wire/gen-store/etcd/rpc.ts';
-import type { MemberUpdateRequest } from '../../wire/gen-store/etcd/rpc.ts';
+import type { ReadableRows, WritableRows } from '#shared/machine/state-machine.ts';
+import { Member } from '#shared/wire/gen-store/etcd/rpc.ts';
+import type { MemberUpdateRequest } from '#shared/wire/gen-store/etcd/rpc.ts';
 import { Refusal } from '../errors.ts';
 import { isStarted } from '../members.ts';
 import { KIND, rowKeys } from './rows.ts';

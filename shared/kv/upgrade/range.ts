@@ -2,10 +2,10 @@
  * Executes a range inside an old transaction. The result is discarded, but the same rows must be read in the same
  * order, because they count against the command's work budget.
  */
-import { compareBytes } from '../../base/batch.ts';
-import type { ReadableRows } from '../../machine/state-machine.ts';
-import { RangeRequest_SortOrder as Order, RangeRequest_SortTarget as Target } from '../../wire/gen-store/etcd/rpc.ts';
-import type { RangeRequest } from '../../wire/gen-store/etcd/rpc.ts';
+import { compareBytes } from '#shared/base/batch.ts';
+import type { ReadableRows } from '#shared/machine/state-machine.ts';
+import { RangeRequest_SortOrder as Order, RangeRequest_SortTarget as Target } from '#shared/wire/gen-store/etcd/rpc.ts';
+import type { RangeRequest } from '#shared/wire/gen-store/etcd/rpc.ts';
 import { boundsOf } from '../bounds.ts';
 import { hasFilters, isSorted } from '../range.ts';
 import type { Steps } from '../steps.ts';

@@ -1,5 +1,5 @@
 /** Estimates the highest revision that a store can have after an old command, without applying the command. */
-import { Command } from '../../wire/gen-store/synod/store/upgrade/v1/command.ts';
+import { Command } from '#shared/wire/gen-store/synod/store/upgrade/v1/command.ts';
 import { firstRevisionAfter } from '../first-revision.ts';
 
 export function revisionAfterOldCommand(revision: number, payload: Uint8Array): number {

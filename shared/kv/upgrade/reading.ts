@@ -1,7 +1,7 @@
 /** Reads the keys and values of an old store, at the current or an earlier revision. */
-import { compareBytes } from '../../base/batch.ts';
-import { after, partOf } from '../../base/bytes.ts';
-import type { ReadableRows, Row } from '../../machine/state-machine.ts';
+import { compareBytes } from '#shared/base/batch.ts';
+import { after, partOf } from '#shared/base/bytes.ts';
+import type { ReadableRows, Row } from '#shared/machine/state-machine.ts';
 import { isWithin, overlap } from '../bounds.ts';
 import type { Bounds } from '../bounds.ts';
 import type { KeyState, Place } from '../events.ts';

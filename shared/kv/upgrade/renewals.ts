@@ -9,10 +9,10 @@
  * differ from them, so all learners get the same results (R11). As the queue grows, its first rows are deleted, and
  * their entries are appended again if they are still current.
  */
-import { putNumber } from '../../base/bytes.ts';
-import { Fifo } from '../../base/fifo.ts';
-import { ByteReader, ByteWriter } from '../../machine/bytes.ts';
-import type { ReadableRows, WritableRows } from '../../machine/state-machine.ts';
+import { putNumber } from '#shared/base/bytes.ts';
+import { Fifo } from '#shared/base/fifo.ts';
+import { ByteReader, ByteWriter } from '#shared/machine/bytes.ts';
+import type { ReadableRows, WritableRows } from '#shared/machine/state-machine.ts';
 import { packIds } from '../leases.ts';
 import type { Steps } from '../steps.ts';
 import { KIND } from './rows.ts';

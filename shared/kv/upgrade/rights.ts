@@ -1,12 +1,12 @@
 /** The users, roles and permissions of an old store, as in etcd. While authentication is off, every check passes. */
-import { compareBytes } from '../../base/batch.ts';
-import { after } from '../../base/bytes.ts';
-import { idKey } from '../../base/id-key.ts';
-import { sha256 } from '../../base/sha256.ts';
-import { ByteReader, ByteWriter } from '../../machine/bytes.ts';
-import type { ReadableRows, WritableRows } from '../../machine/state-machine.ts';
-import { Permission_Type, Role, User } from '../../wire/gen-store/etcd/auth.ts';
-import type { PutRequest, RequestOp, TxnRequest } from '../../wire/gen-store/etcd/rpc.ts';
+import { compareBytes } from '#shared/base/batch.ts';
+import { after } from '#shared/base/bytes.ts';
+import { idKey } from '#shared/base/id-key.ts';
+import { sha256 } from '#shared/base/sha256.ts';
+import { ByteReader, ByteWriter } from '#shared/machine/bytes.ts';
+import type { ReadableRows, WritableRows } from '#shared/machine/state-machine.ts';
+import { Permission_Type, Role, User } from '#shared/wire/gen-store/etcd/auth.ts';
+import type { PutRequest, RequestOp, TxnRequest } from '#shared/wire/gen-store/etcd/rpc.ts';
 import { boundsOf } from '../bounds.ts';
 import { Refusal } from '../errors.ts';
 import { Spans } from '../spans.ts';

@@ -24,9 +24,9 @@
  *   renewals  number        → later deadlines of leases (`renewals.ts`)
  *   install                 → the progress of the last install (`install.ts`); `banks.ts` says where its rows are
  */
-import { numberAt, putNumber, putUint32, uint32At } from '../../base/bytes.ts';
-import { ByteReader, ByteWriter } from '../../machine/bytes.ts';
-import { KEY_BYTES_MAX } from '../../machine/state-machine.ts';
+import { numberAt, putNumber, putUint32, uint32At } from '#shared/base/bytes.ts';
+import { ByteReader, ByteWriter } from '#shared/machine/bytes.ts';
+import { KEY_BYTES_MAX } from '#shared/machine/state-machine.ts';
 import type { KeyState, Place } from '../events.ts';
 
 /** The first byte of a row's key. The numbers are part of the format. */

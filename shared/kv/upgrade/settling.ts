@@ -2,7 +2,7 @@
  * Settles marks (`marks.ts`) by writing the rows of the deletions that they stand for. This changes nothing that
  * clients see.
  */
-import type { WritableRows } from '../../machine/state-machine.ts';
+import type { WritableRows } from '#shared/machine/state-machine.ts';
 import type { Steps } from '../steps.ts';
 import type { Head, Unsettled } from './head.ts';
 import { pageOfLease } from './leases.ts';

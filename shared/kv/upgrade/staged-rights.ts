@@ -1,10 +1,10 @@
 /** Stages the users and roles of an install, for `install.ts`. */
-import { compareBytes } from '../../base/batch.ts';
-import { decodeText } from '../../base/text.ts';
-import { encodeText } from '../../machine/json.ts';
-import type { ReadableRows, WritableRows } from '../../machine/state-machine.ts';
-import { User } from '../../wire/gen-store/etcd/auth.ts';
-import type { Role } from '../../wire/gen-store/etcd/auth.ts';
+import { compareBytes } from '#shared/base/batch.ts';
+import { decodeText } from '#shared/base/text.ts';
+import { encodeText } from '#shared/machine/json.ts';
+import type { ReadableRows, WritableRows } from '#shared/machine/state-machine.ts';
+import { User } from '#shared/wire/gen-store/etcd/auth.ts';
+import type { Role } from '#shared/wire/gen-store/etcd/auth.ts';
 import { Refusal } from '../errors.ts';
 import type { Steps } from '../steps.ts';
 import { readRights, roleOf, ROOT, userOf, writeRights } from './rights.ts';

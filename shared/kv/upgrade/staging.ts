@@ -1,9 +1,9 @@
 /** Writes the records of an install as rows of the idle bank, for `install.ts`. */
-import { LIMITS } from '../../base/limits.ts';
-import type { WritableRows } from '../../machine/state-machine.ts';
-import { Event_EventType, KeyValue } from '../../wire/gen-store/etcd/kv.ts';
-import type { Event } from '../../wire/gen-store/etcd/kv.ts';
-import type { SnapshotLease } from '../../wire/gen-store/synod/store/v1/snapshot.ts';
+import { LIMITS } from '#shared/base/limits.ts';
+import type { WritableRows } from '#shared/machine/state-machine.ts';
+import { Event_EventType, KeyValue } from '#shared/wire/gen-store/etcd/kv.ts';
+import type { Event } from '#shared/wire/gen-store/etcd/kv.ts';
+import type { SnapshotLease } from '#shared/wire/gen-store/synod/store/v1/snapshot.ts';
 import { Refusal } from '../errors.ts';
 import type { KeyState } from '../events.ts';
 import type { Recorded } from '../snapshot.ts';

@@ -8,12 +8,12 @@
  * The first node is all zeros, and each further one is the SHA-256 of the key of the row that leads to it. All that is
  * part of the format. A store that never had such a key does not look for any.
  */
-import { compareBytes } from '../../base/batch.ts';
-import { after, joined } from '../../base/bytes.ts';
-import { sha256 } from '../../base/sha256.ts';
-import { ByteReader, ByteWriter } from '../../machine/bytes.ts';
-import { KEY_BYTES_MAX } from '../../machine/state-machine.ts';
-import type { ReadableRows, Row, WritableRows } from '../../machine/state-machine.ts';
+import { compareBytes } from '#shared/base/batch.ts';
+import { after, joined } from '#shared/base/bytes.ts';
+import { sha256 } from '#shared/base/sha256.ts';
+import { ByteReader, ByteWriter } from '#shared/machine/bytes.ts';
+import { KEY_BYTES_MAX } from '#shared/machine/state-machine.ts';
+import type { ReadableRows, Row, WritableRows } from '#shared/machine/state-machine.ts';
 import type { Head } from './head.ts';
 import { KIND } from './rows.ts';
 

@@ -2,9 +2,9 @@
  * etcd's `Txn` for an old store. All comparisons, including those of nested transactions, see the store as it was
  * before the transaction. The chosen branch is then validated as a whole before anything changes.
  */
-import { compareBytes } from '../../base/batch.ts';
-import type { ReadableRows } from '../../machine/state-machine.ts';
-import { Compare_CompareResult as Wanted, Compare_CompareTarget as Target } from '../../wire/gen-store/etcd/rpc.ts';
+import { compareBytes } from '#shared/base/batch.ts';
+import type { ReadableRows } from '#shared/machine/state-machine.ts';
+import { Compare_CompareResult as Wanted, Compare_CompareTarget as Target } from '#shared/wire/gen-store/etcd/rpc.ts';
 import type {
   Compare,
   DeleteRangeRequest,
@@ -12,7 +12,7 @@ import type {
   RangeRequest,
   RequestOp,
   TxnRequest,
-} from '../../wire/gen-store/etcd/rpc.ts';
+} from '#shared/wire/gen-store/etcd/rpc.ts';
 import { boundsOf } from '../bounds.ts';
 import { countOps } from '../checks.ts';
 import { Refusal } from '../errors.ts';

@@ -2,9 +2,9 @@
  * R14: counts and limits an old store's leases, users and roles. The quota does not cover them, and some calls load all
  * of them into memory. The limits apply from the store's first command of version 2 on.
  */
-import { ByteReader, ByteWriter } from '../../machine/bytes.ts';
-import type { ReadableRows, WritableRows } from '../../machine/state-machine.ts';
-import { Role, User } from '../../wire/gen-store/etcd/auth.ts';
+import { ByteReader, ByteWriter } from '#shared/machine/bytes.ts';
+import type { ReadableRows, WritableRows } from '#shared/machine/state-machine.ts';
+import { Role, User } from '#shared/wire/gen-store/etcd/auth.ts';
 import { Refusal } from '../errors.ts';
 import type { Steps } from '../steps.ts';
 import { eachRow } from './reading.ts';

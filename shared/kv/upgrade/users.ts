@@ -1,8 +1,8 @@
 /** The commands that change users and roles. */
-import { compareBytes } from '../../base/batch.ts';
-import { decodeText } from '../../base/text.ts';
-import type { ReadableRows, WritableRows } from '../../machine/state-machine.ts';
-import { Role, User } from '../../wire/gen-store/etcd/auth.ts';
+import { compareBytes } from '#shared/base/batch.ts';
+import { decodeText } from '#shared/base/text.ts';
+import type { ReadableRows, WritableRows } from '#shared/machine/state-machine.ts';
+import { Role, User } from '#shared/wire/gen-store/etcd/auth.ts';
 import type {
   AuthRoleAddRequest,
   AuthRoleDeleteRequest,
@@ -13,7 +13,7 @@ import type {
   AuthUserDeleteRequest,
   AuthUserGrantRoleRequest,
   AuthUserRevokeRoleRequest,
-} from '../../wire/gen-store/etcd/rpc.ts';
+} from '#shared/wire/gen-store/etcd/rpc.ts';
 import { isOpen } from '../bounds.ts';
 import { Refusal } from '../errors.ts';
 import type { Steps } from '../steps.ts';

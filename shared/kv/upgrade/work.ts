@@ -6,8 +6,8 @@
  * One unit is a sequential read of a small row, about a microsecond. These costs determine the effect of a command, so
  * they must not change.
  */
-import type { WritableRows } from '../../machine/state-machine.ts';
-import type { Budget, Request } from '../../wire/gen-store/synod/store/upgrade/v1/command.ts';
+import type { WritableRows } from '#shared/machine/state-machine.ts';
+import type { Budget, Request } from '#shared/wire/gen-store/synod/store/upgrade/v1/command.ts';
 import { countOps } from '../checks.ts';
 import { Refusal } from '../errors.ts';
 import { KIND } from './rows.ts';

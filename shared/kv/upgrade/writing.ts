@@ -2,7 +2,7 @@
  * Writes the changes of one revision to an old store. They become visible when `end` is called. There is no rollback,
  * so the caller must finish all validation before the first change.
  */
-import type { WritableRows } from '../../machine/state-machine.ts';
+import type { WritableRows } from '#shared/machine/state-machine.ts';
 import type { Bounds } from '../bounds.ts';
 import { NOWHERE } from '../events.ts';
 import type { KeyState, Place } from '../events.ts';

@@ -4,9 +4,9 @@
  * needed.
  */
 import { X509Certificate, createPrivateKey } from 'node:crypto';
-import { SynodError, messageOf } from '../../base/errors.ts';
-import { DAY_MS } from '../../base/timing.ts';
-import { UsageError } from '../../base/usage.ts';
+import { SynodError, messageOf } from '#shared/base/errors.ts';
+import { DAY_MS } from '#shared/base/timing.ts';
+import { UsageError } from '#shared/base/usage.ts';
 import { trustDomain, normalizeHosts, isMemberName } from './names.ts';
 import { clusterOf, dayText, factsOf } from './read.ts';
 import { makePair } from './x509.ts';

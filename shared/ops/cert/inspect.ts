@@ -5,10 +5,10 @@
 import { createPrivateKey } from 'node:crypto';
 import type { X509Certificate } from 'node:crypto';
 import { basename, dirname, join } from 'node:path';
-import { messageOf } from '../../base/errors.ts';
-import { DAY_MS } from '../../base/timing.ts';
-import { isSignedBy, SOON_DAYS } from '../../rpc/tls/chain.ts';
-import { isRevoked, revokedIn, certificateIds } from '../../rpc/tls/revoked.ts';
+import { messageOf } from '#shared/base/errors.ts';
+import { DAY_MS } from '#shared/base/timing.ts';
+import { isSignedBy, SOON_DAYS } from '#shared/rpc/tls/chain.ts';
+import { isRevoked, revokedIn, certificateIds } from '#shared/rpc/tls/revoked.ts';
 import { certificatesIn, dayText, factsOf, pemIn, subjectText } from './read.ts';
 import type { Facts } from './read.ts';
 

@@ -4,8 +4,8 @@
  */
 import { appendFileSync, existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { SynodError, messageOf } from '../../base/errors.ts';
-import { makeDirectory, replaceFiles } from '../../process/files.ts';
+import { SynodError, messageOf } from '#shared/base/errors.ts';
+import { makeDirectory, replaceFiles } from '#shared/process/files.ts';
 import { AUTHORITY, parsePair } from './keys.ts';
 import type { Files, Holder, Keys } from './keys.ts';
 import { factsOf, pemIn } from './read.ts';

@@ -3,8 +3,8 @@
  * certificate revocation.
  */
 import { X509Certificate, createPrivateKey } from 'node:crypto';
-import { leadsToRoot } from '../../rpc/tls/chain.ts';
-import { revokedIn, serialLine } from '../../rpc/tls/revoked.ts';
+import { leadsToRoot } from '#shared/rpc/tls/chain.ts';
+import { revokedIn, serialLine } from '#shared/rpc/tls/revoked.ts';
 
 /** File contents by file name. */
 export type Files = Readonly<Record<string, string>>;

@@ -1,8 +1,8 @@
 /** Validates and normalizes the names in certificates: the cluster, the member or user, and a member's hosts. */
-import { ID_MAX } from '../../process/config/values.ts';
+import { ID_MAX } from '#shared/process/config/values.ts';
 import { isIP } from 'node:net';
-import { UsageError } from '../../base/usage.ts';
-import { ROLES } from '../../client/local-ports.ts';
+import { UsageError } from '#shared/base/usage.ts';
+import { ROLES } from '#shared/client/local-ports.ts';
 
 const PEOPLE = ['operator', 'client', 'reader'] as const;
 

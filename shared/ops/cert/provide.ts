@@ -3,9 +3,9 @@
  * expire.
  */
 import { X509Certificate, createHash } from 'node:crypto';
-import { SynodError } from '../../base/errors.ts';
-import { DAY_MS } from '../../base/timing.ts';
-import { idLine, serialLine } from '../../rpc/tls/revoked.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import { DAY_MS } from '#shared/base/timing.ts';
+import { idLine, serialLine } from '#shared/rpc/tls/revoked.ts';
 import { AUTHORITY, distributeAuthority, isTrusted, parsePair, revokeCurrent, revokedLines } from './keys.ts';
 import type { Files, Holder, Keys } from './keys.ts';
 import { trustDomain, isMemberName } from './names.ts';

@@ -1,10 +1,10 @@
 /** Reads certificate files, whether Synod or another tool created them. */
-import { namesIn } from '../../rpc/tls/identity.ts';
+import { namesIn } from '#shared/rpc/tls/identity.ts';
 import { X509Certificate } from 'node:crypto';
 import { readFileSync } from 'node:fs';
-import { SynodError, messageOf } from '../../base/errors.ts';
-import { decodeFile } from '../../base/text.ts';
-import { pemText } from '../../rpc/tls/pem.ts';
+import { SynodError, messageOf } from '#shared/base/errors.ts';
+import { decodeFile } from '#shared/base/text.ts';
+import { pemText } from '#shared/rpc/tls/pem.ts';
 import { ipText } from './names.ts';
 
 /** The fields of a certificate that Synod uses. */

@@ -3,36 +3,36 @@
  * done. The acceptors finish a chosen change on their own, so the caller can exit at any time and call again later.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { SynodError } from '../../base/errors.ts';
-import { isTransient } from '../../base/retry.ts';
-import { DEFAULT_TIMING } from '../../base/timing.ts';
-import { errorReader } from '../../client/errors.ts';
-import { clientHeader } from '../../client/client.ts';
-import { ClientError } from '../../client/index.ts';
-import type { TlsFiles } from '../../client/index.ts';
-import { securedBy } from '../../client/tls.ts';
-import type { Newcomer, RequestedChange } from '../../reconfiguration/plan.ts';
-import { positionIn } from '../../membership/configuration.ts';
-import type { Configuration } from '../../membership/configuration.ts';
-import { connect } from '../../rpc/connection.ts';
-import type { Method } from '../../rpc/methods.ts';
-import { secretFor } from '../../rpc/keyring.ts';
-import { readConfiguration, readHistory, writeConfiguration } from '../../wire/codec/configuration.ts';
-import { readMembers, writeListedMember, writeMemberName, writePlacement } from '../../wire/codec/members.ts';
-import { readStanding } from '../../wire/codec/succession.ts';
-import type { Standing } from '../../wire/codec/succession.ts';
-import { ConfigurationServiceService as Service } from '../../wire/gen/synod/v1/configuration_service.ts';
-import type { ChangeMembersResponse } from '../../wire/gen/synod/v1/configuration_service.ts';
-import { Needed } from '../../wire/gen/synod/v1/members.ts';
-import { NO_MEMBERS } from '../../membership/member-list.ts';
-import type { ClusterMembers, MembersChange } from '../../membership/member-list.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import { isTransient } from '#shared/base/retry.ts';
+import { DEFAULT_TIMING } from '#shared/base/timing.ts';
+import { errorReader } from '#shared/client/errors.ts';
+import { clientHeader } from '#shared/client/client.ts';
+import { ClientError } from '#shared/client/index.ts';
+import type { TlsFiles } from '#shared/client/index.ts';
+import { securedBy } from '#shared/client/tls.ts';
+import type { Newcomer, RequestedChange } from '#shared/reconfiguration/plan.ts';
+import { positionIn } from '#shared/membership/configuration.ts';
+import type { Configuration } from '#shared/membership/configuration.ts';
+import { connect } from '#shared/rpc/connection.ts';
+import type { Method } from '#shared/rpc/methods.ts';
+import { secretFor } from '#shared/rpc/keyring.ts';
+import { readConfiguration, readHistory, writeConfiguration } from '#shared/wire/codec/configuration.ts';
+import { readMembers, writeListedMember, writeMemberName, writePlacement } from '#shared/wire/codec/members.ts';
+import { readStanding } from '#shared/wire/codec/succession.ts';
+import type { Standing } from '#shared/wire/codec/succession.ts';
+import { ConfigurationServiceService as Service } from '#shared/wire/gen/synod/v1/configuration_service.ts';
+import type { ChangeMembersResponse } from '#shared/wire/gen/synod/v1/configuration_service.ts';
+import { Needed } from '#shared/wire/gen/synod/v1/members.ts';
+import { NO_MEMBERS } from '#shared/membership/member-list.ts';
+import type { ClusterMembers, MembersChange } from '#shared/membership/member-list.ts';
 import { isLastChange, isSettling, progressOf } from './progress.ts';
 import type { Progress, View } from './progress.ts';
 import type { Holding } from '../diagnosis/durability.ts';
 import { shellText } from '../text.ts';
 import { selectTrusted } from '../latest-configuration.ts';
 
-export type { RequestedChange } from '../../reconfiguration/plan.ts';
+export type { RequestedChange } from '#shared/reconfiguration/plan.ts';
 
 export interface AcceptorsOptions {
   /** Addresses of acceptors, which need not be members. The other acceptors are discovered through them. */

@@ -9,9 +9,9 @@ import { answering, heardBy } from '../member.ts';
 import type { Reach } from '../reach.ts';
 import { findHolding } from '../diagnosis/durability.ts';
 import { maskOf, Voters } from '../diagnosis/voters.ts';
-import { idsOf, newcomersOf, quorumOf } from '../../membership/configuration.ts';
-import type { Configuration } from '../../membership/configuration.ts';
-import { DEFAULT_TIMING } from '../../base/timing.ts';
+import { idsOf, newcomersOf, quorumOf } from '#shared/membership/configuration.ts';
+import type { Configuration } from '#shared/membership/configuration.ts';
+import { DEFAULT_TIMING } from '#shared/base/timing.ts';
 import type { Plan } from './acceptors.ts';
 import { checkNewcomers, reachAsker } from './newcomers.ts';
 

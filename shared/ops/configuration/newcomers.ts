@@ -1,14 +1,14 @@
 /** Asks the proposers and learners whether they can reach the acceptors that a change adds. */
-import { messageOf } from '../../base/errors.ts';
-import { clientHeader } from '../../client/client.ts';
-import { errorReader } from '../../client/errors.ts';
-import { securedBy } from '../../client/tls.ts';
-import { newcomersOf } from '../../membership/configuration.ts';
-import type { ConfigurationMember } from '../../membership/configuration.ts';
-import { connect } from '../../rpc/connection.ts';
-import { writeMember } from '../../wire/codec/configuration.ts';
-import { LearnerServiceService } from '../../wire/gen/synod/v1/learner_service.ts';
-import { ProposerServiceService } from '../../wire/gen/synod/v1/proposer_service.ts';
+import { messageOf } from '#shared/base/errors.ts';
+import { clientHeader } from '#shared/client/client.ts';
+import { errorReader } from '#shared/client/errors.ts';
+import { securedBy } from '#shared/client/tls.ts';
+import { newcomersOf } from '#shared/membership/configuration.ts';
+import type { ConfigurationMember } from '#shared/membership/configuration.ts';
+import { connect } from '#shared/rpc/connection.ts';
+import { writeMember } from '#shared/wire/codec/configuration.ts';
+import { LearnerServiceService } from '#shared/wire/gen/synod/v1/learner_service.ts';
+import { ProposerServiceService } from '#shared/wire/gen/synod/v1/proposer_service.ts';
 import type { Member } from '../member.ts';
 import type { Reach } from '../reach.ts';
 import type { Plan, Unreached } from './acceptors.ts';

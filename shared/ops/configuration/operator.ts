@@ -1,9 +1,9 @@
 /** Helpers for changing a cluster's acceptors, shared by synodctl and the console. */
-import { FIRST_PORT, HOST, LOOKED_AT } from '../../client/local-ports.ts';
-import { idsOf } from '../../membership/configuration.ts';
-import { gridsOf } from '../../paxos/quorum/quorum.ts';
-import type { QuorumSystem } from '../../paxos/quorum/quorum.ts';
-import { quorumSystem } from '../../paxos/quorum/setting.ts';
+import { FIRST_PORT, HOST, LOOKED_AT } from '#shared/client/local-ports.ts';
+import { idsOf } from '#shared/membership/configuration.ts';
+import { gridsOf } from '#shared/paxos/quorum/quorum.ts';
+import type { QuorumSystem } from '#shared/paxos/quorum/quorum.ts';
+import { quorumSystem } from '#shared/paxos/quorum/setting.ts';
 import { guessedAmong } from '../endpoints.ts';
 import type { Reach } from '../reach.ts';
 import { Acceptors } from './acceptors.ts';

@@ -1,10 +1,10 @@
 /** Computes the progress of a change of acceptors (R17) from the state that each acceptor reports. */
-import type { RequestedChange } from '../../reconfiguration/plan.ts';
-import { setOf } from '../../reconfiguration/peer.ts';
-import { hasBothQuorums, idsOf, positionIn, quorumOf } from '../../membership/configuration.ts';
-import type { Configuration, ConfigurationMember } from '../../membership/configuration.ts';
-import { quorumSystem } from '../../paxos/quorum/setting.ts';
-import type { Standing } from '../../wire/codec/succession.ts';
+import type { RequestedChange } from '#shared/reconfiguration/plan.ts';
+import { setOf } from '#shared/reconfiguration/peer.ts';
+import { hasBothQuorums, idsOf, positionIn, quorumOf } from '#shared/membership/configuration.ts';
+import type { Configuration, ConfigurationMember } from '#shared/membership/configuration.ts';
+import { quorumSystem } from '#shared/paxos/quorum/setting.ts';
+import type { Standing } from '#shared/wire/codec/succession.ts';
 
 /** The state that the acceptors reported at one moment. */
 export interface View {

@@ -1,5 +1,5 @@
 /** Reads the configuration history for a display, where it is optional. */
-import { SynodError } from '../../base/errors.ts';
+import { SynodError } from '#shared/base/errors.ts';
 import { answering } from '../member.ts';
 import type { Member } from '../member.ts';
 import type { Reach } from '../reach.ts';

@@ -1,12 +1,12 @@
 /** Formats the messages about a change of acceptors: its plan and risks, its progress, and its completion. */
 import { join } from 'node:path';
-import { START } from '../../client/local-ports.ts';
-import { idsOf, positionIn, quorumOf } from '../../membership/configuration.ts';
-import type { Configuration } from '../../membership/configuration.ts';
-import { changeText, differencesOf } from '../../membership/differences.ts';
-import { recommendedLearners, toleratedLosses } from '../../paxos/quorum/losses.ts';
-import type { QuorumSystem } from '../../paxos/quorum/quorum.ts';
-import { DEFAULT_TIMING } from '../../base/timing.ts';
+import { START } from '#shared/client/local-ports.ts';
+import { idsOf, positionIn, quorumOf } from '#shared/membership/configuration.ts';
+import type { Configuration } from '#shared/membership/configuration.ts';
+import { changeText, differencesOf } from '#shared/membership/differences.ts';
+import { recommendedLearners, toleratedLosses } from '#shared/paxos/quorum/losses.ts';
+import type { QuorumSystem } from '#shared/paxos/quorum/quorum.ts';
+import { DEFAULT_TIMING } from '#shared/base/timing.ts';
 import { limitByLearners } from '../diagnosis/durability.ts';
 import { table } from '../table.ts';
 import { countText } from '../text.ts';

@@ -2,7 +2,7 @@
  * The demo of single-decree Paxos: two proposers want different values, and the second must adopt the first one's
  * value.
  */
-import type { Ballot, Decided } from '../../client/index.ts';
+import type { Ballot, Decided } from '#shared/client/index.ts';
 import { shortBallot } from '../trace/words.ts';
 import {
   foundVote,

@@ -2,11 +2,11 @@
  * Checks a demo's claims against the members' trace events. Each check depends only on the events, so tests can show
  * that it fails when one event differs. Members are named as in the charts: `p1`, `a3`, `l2`.
  */
-import { memberShort } from '../../client/trace.ts';
-import type { Ballot } from '../../client/index.ts';
-import type { Traced, TraceKind, TraceMessage } from '../../client/trace.ts';
-import { compareBallots, sameBallot } from '../../paxos/ballot.ts';
-import { Leading } from '../../wire/gen/synod/v1/proposer.ts';
+import { memberShort } from '#shared/client/trace.ts';
+import type { Ballot } from '#shared/client/index.ts';
+import type { Traced, TraceKind, TraceMessage } from '#shared/client/trace.ts';
+import { compareBallots, sameBallot } from '#shared/paxos/ballot.ts';
+import { Leading } from '#shared/wire/gen/synod/v1/proposer.ts';
 import type { Member } from '../gather.ts';
 import { shortBallot, slotsText } from '../trace/words.ts';
 import { textOf } from '../values.ts';

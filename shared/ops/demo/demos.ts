@@ -1,9 +1,9 @@
 /** The list of demos and the code that runs one, shared by `synodctl demo` and the console's tours. */
-import { faults } from '../../client/faults.ts';
-import { ClientError } from '../../client/index.ts';
-import { IS_INSTALLED, START_WITH } from '../../client/local-ports.ts';
-import { memberName } from '../../client/trace.ts';
-import { majority } from '../../paxos/quorum/quorum.ts';
+import { faults } from '#shared/client/faults.ts';
+import { ClientError } from '#shared/client/index.ts';
+import { IS_INSTALLED, START_WITH } from '#shared/client/local-ports.ts';
+import { memberName } from '#shared/client/trace.ts';
+import { majority } from '#shared/paxos/quorum/quorum.ts';
 import type { RoleName } from '../endpoints.ts';
 import { gather } from '../gather.ts';
 import type { Reach } from '../reach.ts';

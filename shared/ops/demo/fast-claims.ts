@@ -1,8 +1,8 @@
 /** Checks the claims of the Fast Paxos demo against trace events, in the same way as `claims.ts`. */
-import { memberShort } from '../../client/trace.ts';
-import type { Ballot } from '../../client/index.ts';
-import type { Traced } from '../../client/trace.ts';
-import { compareBallots } from '../../paxos/ballot.ts';
+import { memberShort } from '#shared/client/trace.ts';
+import type { Ballot } from '#shared/client/index.ts';
+import type { Traced } from '#shared/client/trace.ts';
+import { compareBallots } from '#shared/paxos/ballot.ts';
 import type { Member } from '../gather.ts';
 import { shortBallot } from '../trace/words.ts';
 import {

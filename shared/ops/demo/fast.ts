@@ -2,10 +2,10 @@
  * The demo of Fast Paxos: a value chosen in two message delays, a collision, both kinds of recovery, and the fallback
  * without a fast quorum.
  */
-import type { Decided, SynodClient } from '../../client/index.ts';
-import type { Traced } from '../../client/trace.ts';
-import { BALLOT_ZERO } from '../../paxos/ballot.ts';
-import { bitCount, majority } from '../../paxos/quorum/quorum.ts';
+import type { Decided, SynodClient } from '#shared/client/index.ts';
+import type { Traced } from '#shared/client/trace.ts';
+import { BALLOT_ZERO } from '#shared/paxos/ballot.ts';
+import { bitCount, majority } from '#shared/paxos/quorum/quorum.ts';
 import { shortBallot } from '../trace/words.ts';
 import { isChosen, isEqual, membersOf, listNames, findEvents, verdict, voters } from './claims.ts';
 import type { Verdict } from './claims.ts';

@@ -1,5 +1,5 @@
 /** The demo of learning: each learner counts votes on its own, and one falls behind and catches up. */
-import { memberShort } from '../../client/trace.ts';
+import { memberShort } from '#shared/client/trace.ts';
 import { slotsText } from '../trace/words.ts';
 import { appliedInOrder, counted, isEqual, listNames, stoodStill, findEvents, verdict } from './claims.ts';
 import type { Events, Verdict } from './claims.ts';

@@ -1,5 +1,5 @@
 /** The demo of Multi-Paxos: a leader runs phase 1 once, and after its loss a new leader finishes its half-done slot. */
-import type { Ballot, SynodClient } from '../../client/index.ts';
+import type { Ballot, SynodClient } from '#shared/client/index.ts';
 import { shortBallot } from '../trace/words.ts';
 import {
   foundVote,

@@ -1,5 +1,5 @@
 /** The output of a demo: a terminal, or a page of the console. */
-import type { Traced } from '../../client/trace.ts';
+import type { Traced } from '#shared/client/trace.ts';
 import type { Text } from '../language.ts';
 import type { Row } from '../trace/rows.ts';
 import type { Verdict } from './claims.ts';

@@ -2,8 +2,8 @@
  * The demo of partitions: the cluster keeps working without a minority. Without a majority, nothing is chosen and
  * nothing is lost.
  */
-import { ClientError } from '../../client/index.ts';
-import type { Ballot } from '../../client/index.ts';
+import { ClientError } from '#shared/client/index.ts';
+import type { Ballot } from '#shared/client/index.ts';
 import { isChosen, isEqual, listNames, nothingChosen, findEvents, verdict } from './claims.ts';
 import { DemoError } from './stage.ts';
 import type { Stage } from './stage.ts';

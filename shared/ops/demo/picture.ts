@@ -2,8 +2,8 @@
  * Builds a demo's diagram: the few key steps of each scene, taken from the members' events, with shading for the
  * members that a fault had cut off.
  */
-import { memberShort } from '../../client/trace.ts';
-import type { Traced, TraceKind, TraceMessage } from '../../client/trace.ts';
+import { memberShort } from '#shared/client/trace.ts';
+import type { Traced, TraceKind, TraceMessage } from '#shared/client/trace.ts';
 import type { Text } from '../language.ts';
 import { describeInChinese } from '../trace/zh.ts';
 import type { Scene, Step } from '../trace/rows.ts';

@@ -3,14 +3,14 @@
  * at the end.
  */
 import { randomBytes } from 'node:crypto';
-import { faults } from '../../client/faults.ts';
-import { ClientError, connect } from '../../client/index.ts';
-import { memberShort, mergeTraces } from '../../client/trace.ts';
-import type { FaultAction, FaultDirection } from '../../client/faults.ts';
-import type { SynodClient } from '../../client/index.ts';
-import type { MergedTrace, Traced, TraceKind, TraceMessage } from '../../client/trace.ts';
-import { sleep } from '../../base/retry.ts';
-import { realClock } from '../../process/clock.ts';
+import { faults } from '#shared/client/faults.ts';
+import { ClientError, connect } from '#shared/client/index.ts';
+import { memberShort, mergeTraces } from '#shared/client/trace.ts';
+import type { FaultAction, FaultDirection } from '#shared/client/faults.ts';
+import type { SynodClient } from '#shared/client/index.ts';
+import type { MergedTrace, Traced, TraceKind, TraceMessage } from '#shared/client/trace.ts';
+import { sleep } from '#shared/base/retry.ts';
+import { realClock } from '#shared/process/clock.ts';
 import { gather } from '../gather.ts';
 import type { Member } from '../gather.ts';
 import type { Reach } from '../reach.ts';

@@ -1,5 +1,5 @@
 /** Finds problems with the backup, from what `synod backup` has reported to the learners. */
-import type { BackupReport } from '../../wire/gen/synod/v1/learner.ts';
+import type { BackupReport } from '#shared/wire/gen/synod/v1/learner.ts';
 import { answering } from '../member.ts';
 import type { Member } from '../member.ts';
 import type { Finding, Problem } from './findings.ts';

@@ -1,8 +1,8 @@
 /** Works out what is wrong with a cluster. `synodctl status`, `top` and the console only display the result. */
-import type { ClusterMembers } from '../../membership/member-list.ts';
-import { toleratedLosses } from '../../paxos/quorum/losses.ts';
-import type { BackupReport } from '../../wire/gen/synod/v1/learner.ts';
-import type { ZoneStatus } from '../../wire/gen/synod/v1/members.ts';
+import type { ClusterMembers } from '#shared/membership/member-list.ts';
+import { toleratedLosses } from '#shared/paxos/quorum/losses.ts';
+import type { BackupReport } from '#shared/wire/gen/synod/v1/learner.ts';
+import type { ZoneStatus } from '#shared/wire/gen/synod/v1/members.ts';
 import type { RoleName } from '../endpoints.ts';
 import { answering, heardBy, isSame, isUnreachable, ofRole, processOf, statedProtocol, whoOf } from '../member.ts';
 import type { Member, Who } from '../member.ts';

@@ -2,7 +2,7 @@
  * Computes how many machines can fail without data loss. Values that acceptors have trimmed exist only on learners, so
  * learners count too.
  */
-import { toleratedLosses } from '../../paxos/quorum/losses.ts';
+import { toleratedLosses } from '#shared/paxos/quorum/losses.ts';
 import { answering, heardBy } from '../member.ts';
 import type { Member } from '../member.ts';
 import { maskOf } from './voters.ts';

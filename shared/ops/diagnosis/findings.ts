@@ -2,8 +2,8 @@
  * The types of everything that can be wrong with a cluster. `diagnose.ts` detects these, and `render.ts` turns them
  * into text.
  */
-import { DEFAULT_TIMING } from '../../base/timing.ts';
-import type { ZoneStatus } from '../../wire/gen/synod/v1/members.ts';
+import { DEFAULT_TIMING } from '#shared/base/timing.ts';
+import type { ZoneStatus } from '#shared/wire/gen/synod/v1/members.ts';
 import type { RoleName } from '../endpoints.ts';
 import { UNHEARD_MS } from '../member.ts';
 import type { Who } from '../member.ts';

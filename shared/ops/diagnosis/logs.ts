@@ -1,9 +1,9 @@
 /** Determines each log's leader, whether the log makes progress, and which learners lag. */
-import { isProbeLog } from '../../base/limits.ts';
-import { isStoreLog } from '../../machine/stores.ts';
-import { groupOf, owns } from '../../membership/groups.ts';
-import { Leading } from '../../wire/gen/synod/v1/proposer.ts';
-import type { ProposerLog } from '../../wire/gen/synod/v1/proposer.ts';
+import { isProbeLog } from '#shared/base/limits.ts';
+import { isStoreLog } from '#shared/machine/stores.ts';
+import { groupOf, owns } from '#shared/membership/groups.ts';
+import { Leading } from '#shared/wire/gen/synod/v1/proposer.ts';
+import type { ProposerLog } from '#shared/wire/gen/synod/v1/proposer.ts';
 import { chosenOf, logRows } from '../log-rows.ts';
 import type { LogRow } from '../log-rows.ts';
 import { answering, isUnreachable, ofRole } from '../member.ts';

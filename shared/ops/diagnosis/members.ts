@@ -1,7 +1,7 @@
 /** Finds the problems of a single member, from its own status or its failure to respond. */
-import { DEFAULT_TIMING } from '../../base/timing.ts';
-import { STORES_LOG } from '../../machine/machines.ts';
-import { isRefusal } from '../../membership/refusals.ts';
+import { DEFAULT_TIMING } from '#shared/base/timing.ts';
+import { STORES_LOG } from '#shared/machine/machines.ts';
+import { isRefusal } from '#shared/membership/refusals.ts';
 import { heardBy, isReady, isUnreachable } from '../member.ts';
 import type { Member, MemberResponse, ResponseOf } from '../member.ts';
 import type { Problem } from './findings.ts';

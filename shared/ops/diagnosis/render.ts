@@ -1,5 +1,5 @@
 /** Turns findings into text: what is wrong, and what to do about it. */
-import { MACHINE_LOG_PREFIX } from '../../machine/machines.ts';
+import { MACHINE_LOG_PREFIX } from '#shared/machine/machines.ts';
 import { joinTexts, listText, logName, msText, nameOf, roleName, text, verbatim } from '../language.ts';
 import type { Language, Text } from '../language.ts';
 import { bytesText, countText, shellName, shellText, showLine } from '../text.ts';

@@ -1,10 +1,10 @@
 /**
  * Decides whether every log and store can be written now. The verdict is the first obstacle that a proposal would meet.
  */
-import { isProbeLog, LIMITS } from '../../base/limits.ts';
-import { NoAnswer } from '../../host/discovery/directory.ts';
-import { groupOf, owns } from '../../membership/groups.ts';
-import { Leading } from '../../wire/gen/synod/v1/proposer.ts';
+import { isProbeLog, LIMITS } from '#shared/base/limits.ts';
+import { NoAnswer } from '#shared/host/discovery/directory.ts';
+import { groupOf, owns } from '#shared/membership/groups.ts';
+import { Leading } from '#shared/wire/gen/synod/v1/proposer.ts';
 import { isAnotherHeard, unknownAcceptors } from '../configured.ts';
 import type { RoleName } from '../endpoints.ts';
 import { answering, failsCheck, heardBy, isReady, isUnreachable, ofRole, whoOf } from '../member.ts';

@@ -1,8 +1,8 @@
 /** Determines which acceptors can currently vote for each proposer, and whether they form a quorum. */
-import { hasBothQuorums, idsOf } from '../../membership/configuration.ts';
-import { bitCount } from '../../paxos/quorum/quorum.ts';
-import type { QuorumSystem } from '../../paxos/quorum/quorum.ts';
-import { quorumSystem } from '../../paxos/quorum/setting.ts';
+import { hasBothQuorums, idsOf } from '#shared/membership/configuration.ts';
+import { bitCount } from '#shared/paxos/quorum/quorum.ts';
+import type { QuorumSystem } from '#shared/paxos/quorum/quorum.ts';
+import { quorumSystem } from '#shared/paxos/quorum/setting.ts';
 import { unknownAcceptors } from '../configured.ts';
 import { findLatestConfiguration, unlessMalformed } from '../latest-configuration.ts';
 import { answering, failsCheck, heardBy, isHeard, linkOf, linksTo, ofRole } from '../member.ts';

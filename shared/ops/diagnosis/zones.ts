@@ -2,11 +2,11 @@
  * Reports which zones the cluster could lose now. The acceptors compute this, so that `status`, the console and the
  * alert agree.
  */
-import { MEMBER_ROLES, NO_MEMBERS } from '../../membership/member-list.ts';
-import type { ClusterMembers, MemberName } from '../../membership/member-list.ts';
-import { listZones } from '../../membership/zones.ts';
-import { readMembers } from '../../wire/codec/members.ts';
-import type { ZoneStatus } from '../../wire/gen/synod/v1/members.ts';
+import { MEMBER_ROLES, NO_MEMBERS } from '#shared/membership/member-list.ts';
+import type { ClusterMembers, MemberName } from '#shared/membership/member-list.ts';
+import { listZones } from '#shared/membership/zones.ts';
+import { readMembers } from '#shared/wire/codec/members.ts';
+import type { ZoneStatus } from '#shared/wire/gen/synod/v1/members.ts';
 import { listText, text, verbatim } from '../language.ts';
 import type { Text } from '../language.ts';
 import { answering, heardBy } from '../member.ts';

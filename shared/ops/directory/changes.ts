@@ -4,11 +4,11 @@
  */
 import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { SynodError } from '../../base/errors.ts';
-import { ROLES } from '../../client/local-ports.ts';
-import { requireComplete } from '../../process/files.ts';
-import { isLoopback } from '../../rpc/loopback.ts';
-import { idLine } from '../../rpc/tls/revoked.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import { ROLES } from '#shared/client/local-ports.ts';
+import { requireComplete } from '#shared/process/files.ts';
+import { isLoopback } from '#shared/rpc/loopback.ts';
+import { idLine } from '#shared/rpc/tls/revoked.ts';
 import { AUTHORITY, revoke, revokeCurrent } from '../cert/keys.ts';
 import { trustDomain } from '../cert/names.ts';
 import { certificatesIn, clusterOf } from '../cert/read.ts';

@@ -4,15 +4,15 @@
  */
 import { join } from 'node:path';
 import { parseEnv } from 'node:util';
-import { SynodError } from '../../base/errors.ts';
-import { ROLES } from '../../client/local-ports.ts';
-import type { RoleName } from '../../client/local-ports.ts';
-import { DEFAULT_GROUP, groupOf } from '../../membership/groups.ts';
-import { ACCEPTORS_MAX, ACCEPTORS_MIN } from '../../paxos/quorum/quorum.ts';
-import { hostPortText } from '../../process/config/values.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import { ROLES } from '#shared/client/local-ports.ts';
+import type { RoleName } from '#shared/client/local-ports.ts';
+import { DEFAULT_GROUP, groupOf } from '#shared/membership/groups.ts';
+import { ACCEPTORS_MAX, ACCEPTORS_MIN } from '#shared/paxos/quorum/quorum.ts';
+import { hostPortText } from '#shared/process/config/values.ts';
 import { revokedLines } from '../cert/keys.ts';
 import { textIn } from '../cert/read.ts';
-import { UsageError } from '../../base/usage.ts';
+import { UsageError } from '#shared/base/usage.ts';
 import type { ClusterDirectory } from './directory.ts';
 import { groupByHost, placeMembers, requireSameGroup, withGroup } from './hosts.ts';
 import type { NamedHost } from './hosts.ts';

@@ -3,13 +3,13 @@
  * addresses contain its name.
  */
 import { isIPv6 } from 'node:net';
-import { SynodError } from '../../base/errors.ts';
-import { DEFAULT_PORT_BASE, FIRST_PORT, ROLES } from '../../client/local-ports.ts';
-import type { RoleName } from '../../client/local-ports.ts';
-import { DEFAULT_GROUP, GROUP_FORM, GROUP_NAME, groupOf } from '../../membership/groups.ts';
-import { ZONE_FORM, ZONE_NAME } from '../../membership/member-list.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import { DEFAULT_PORT_BASE, FIRST_PORT, ROLES } from '#shared/client/local-ports.ts';
+import type { RoleName } from '#shared/client/local-ports.ts';
+import { DEFAULT_GROUP, GROUP_FORM, GROUP_NAME, groupOf } from '#shared/membership/groups.ts';
+import { ZONE_FORM, ZONE_NAME } from '#shared/membership/member-list.ts';
 import { normalizeHosts } from '../cert/names.ts';
-import { UsageError } from '../../base/usage.ts';
+import { UsageError } from '#shared/base/usage.ts';
 import { hostOf, nameOf } from './members.ts';
 import type { Member } from './record.ts';
 

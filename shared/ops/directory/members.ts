@@ -1,11 +1,11 @@
 /** Parses and formats lists of members in the `ID=HOST:PORT,…` format of flags and settings. */
-import { ROLES } from '../../client/local-ports.ts';
-import type { RoleName } from '../../client/local-ports.ts';
-import { endpoints, parseHostPort } from '../../process/config/values.ts';
+import { ROLES } from '#shared/client/local-ports.ts';
+import type { RoleName } from '#shared/client/local-ports.ts';
+import { endpoints, parseHostPort } from '#shared/process/config/values.ts';
 import { holderFor } from '../cert/keys.ts';
 import type { Holder } from '../cert/keys.ts';
 import { normalizeHosts } from '../cert/names.ts';
-import { UsageError } from '../../base/usage.ts';
+import { UsageError } from '#shared/base/usage.ts';
 import type { Founders, Member } from './record.ts';
 
 /**

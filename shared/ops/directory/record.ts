@@ -3,8 +3,8 @@
  */
 import { join } from 'node:path';
 import * as z from 'zod';
-import { SynodError, messageOf } from '../../base/errors.ts';
-import { ROLES, USUAL } from '../../client/local-ports.ts';
+import { SynodError, messageOf } from '#shared/base/errors.ts';
+import { ROLES, USUAL } from '#shared/client/local-ports.ts';
 import { textIn } from '../cert/read.ts';
 
 export const RECORD_FILE = 'init.json';

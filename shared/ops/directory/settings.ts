@@ -2,11 +2,11 @@
 import { isIP } from 'node:net';
 import { join } from 'node:path';
 import { parseEnv } from 'node:util';
-import { listenUrls } from '../../process/config/values.ts';
-import { isLoopback } from '../../rpc/loopback.ts';
+import { listenUrls } from '#shared/process/config/values.ts';
+import { isLoopback } from '#shared/rpc/loopback.ts';
 import type { Files } from '../cert/keys.ts';
 import { shellText } from '../text.ts';
-import { UsageError } from '../../base/usage.ts';
+import { UsageError } from '#shared/base/usage.ts';
 import { formatHosts } from './hosts.ts';
 import { formatMembers, hostOf, nameOf } from './members.ts';
 import type { Member } from './record.ts';

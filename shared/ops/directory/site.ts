@@ -3,7 +3,7 @@
  * (services/cli/secrets.ts).
  */
 import { randomBytes } from 'node:crypto';
-import { SynodError } from '../../base/errors.ts';
+import { SynodError } from '#shared/base/errors.ts';
 import type { Holder, Keys } from '../cert/keys.ts';
 import { trustDomain } from '../cert/names.ts';
 import { provideCertificates } from '../cert/provide.ts';

@@ -1,10 +1,10 @@
 /** Looks up who changed which keys of a store and when, as far back as the store's history goes. */
-import { CHANGES_MAX, REVISIONS_MAX } from '../../kv/changes-limits.ts';
-import { SynodError } from '../../base/errors.ts';
-import type { StoreClient } from '../../client/store/client.ts';
-import { ChangesRequest, ChangesServiceService } from '../../wire/gen-store/synod/store/v1/changes.ts';
-import type { Change, ChangesResponse } from '../../wire/gen-store/synod/store/v1/changes.ts';
-import { KVService, RangeRequest } from '../../wire/gen-store/etcd/rpc.ts';
+import { CHANGES_MAX, REVISIONS_MAX } from '#shared/kv/changes-limits.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import type { StoreClient } from '#shared/client/store/client.ts';
+import { ChangesRequest, ChangesServiceService } from '#shared/wire/gen-store/synod/store/v1/changes.ts';
+import type { Change, ChangesResponse } from '#shared/wire/gen-store/synod/store/v1/changes.ts';
+import { KVService, RangeRequest } from '#shared/wire/gen-store/etcd/rpc.ts';
 
 export interface Author {
   /** Unix time in milliseconds. */

@@ -2,13 +2,13 @@
  * The versions and deletions of a key, back to the store's compaction. `listKeyChanges` replays all of them, oldest first, for
  * `synodctl kv history`. `pageKeyHistory` reads only the newest few, for the console.
  */
-import { CompactedError } from '../../client/errors.ts';
-import type { StoreClient } from '../../client/store/client.ts';
-import { spanOf } from '../../client/store/keys.ts';
-import { watch } from '../../client/store/watching.ts';
-import { Event_EventType as Type } from '../../wire/gen-store/etcd/kv.ts';
-import type { KeyValue } from '../../wire/gen-store/etcd/kv.ts';
-import { KVService, RangeRequest } from '../../wire/gen-store/etcd/rpc.ts';
+import { CompactedError } from '#shared/client/errors.ts';
+import type { StoreClient } from '#shared/client/store/client.ts';
+import { spanOf } from '#shared/client/store/keys.ts';
+import { watch } from '#shared/client/store/watching.ts';
+import { Event_EventType as Type } from '#shared/wire/gen-store/etcd/kv.ts';
+import type { KeyValue } from '#shared/wire/gen-store/etcd/kv.ts';
+import { KVService, RangeRequest } from '#shared/wire/gen-store/etcd/rpc.ts';
 
 /** The number of changes on one page of a history. */
 const ROWS = 10;

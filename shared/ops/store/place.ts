@@ -1,12 +1,12 @@
 /** Finds the addresses of a store, which may also be a real etcd: named by a setting, or served by the local cluster. */
-import { localStores } from '../../client/addresses.ts';
-import type { TlsFiles } from '../../client/index.ts';
-import { localClusters } from '../../client/local-clusters.ts';
-import { locate, parsePortBase, parseStore, splitEndpoint } from '../../client/locate.ts';
-import type { LocationFlags, Setting, StoreAddresses } from '../../client/locate.ts';
-import type { StorePlace } from '../../client/store/client.ts';
+import { localStores } from '#shared/client/addresses.ts';
+import type { TlsFiles } from '#shared/client/index.ts';
+import { localClusters } from '#shared/client/local-clusters.ts';
+import { locate, parsePortBase, parseStore, splitEndpoint } from '#shared/client/locate.ts';
+import type { LocationFlags, Setting, StoreAddresses } from '#shared/client/locate.ts';
+import type { StorePlace } from '#shared/client/store/client.ts';
 import type { Surroundings } from '../endpoints.ts';
-import { UsageError } from '../../base/usage.ts';
+import { UsageError } from '#shared/base/usage.ts';
 
 /** Throws UsageError for an invalid setting, and UNAVAILABLE if no learner of the local cluster serves a store. */
 export async function findStore(

@@ -2,11 +2,11 @@
  * Builds one row per store from the learners' statuses. `store list`, `status`, `top` and the console all show these
  * rows.
  */
-import { storeLog } from '../../kv/log.ts';
-import { DEFAULT_STORE } from '../../machine/stores.ts';
-import { DEFAULT_GROUP, groupOf } from '../../membership/groups.ts';
-import { Role } from '../../wire/gen/synod/v1/common.ts';
-import type { LearnerServiceStatusResponse, StoreUse } from '../../wire/gen/synod/v1/learner_service.ts';
+import { storeLog } from '#shared/kv/log.ts';
+import { DEFAULT_STORE } from '#shared/machine/stores.ts';
+import { DEFAULT_GROUP, groupOf } from '#shared/membership/groups.ts';
+import { Role } from '#shared/wire/gen/synod/v1/common.ts';
+import type { LearnerServiceStatusResponse, StoreUse } from '#shared/wire/gen/synod/v1/learner_service.ts';
 import { answering } from '../member.ts';
 import type { Member } from '../member.ts';
 import { bytesText } from '../text.ts';

@@ -1,15 +1,15 @@
 /** Finds the URLs at which the learners serve a cluster's stores. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { clientHeader } from '../../client/client.ts';
-import type { SynodClient } from '../../client/client.ts';
-import { decodeJson, encodeJson } from '../../machine/json.ts';
-import type { StoreEntry, StoresList } from '../../machine/stores.ts';
-import { storeLog } from '../../kv/log.ts';
-import { groupOf } from '../../membership/groups.ts';
-import type { Header } from '../../wire/gen/synod/v1/common.ts';
-import { LearnerServiceService } from '../../wire/gen/synod/v1/learner_service.ts';
-import type { StoreAddress } from '../../wire/gen/synod/v1/learner_service.ts';
-import { DEFAULT_TIMING } from '../../base/timing.ts';
+import { clientHeader } from '#shared/client/client.ts';
+import type { SynodClient } from '#shared/client/client.ts';
+import { decodeJson, encodeJson } from '#shared/machine/json.ts';
+import type { StoreEntry, StoresList } from '#shared/machine/stores.ts';
+import { storeLog } from '#shared/kv/log.ts';
+import { groupOf } from '#shared/membership/groups.ts';
+import type { Header } from '#shared/wire/gen/synod/v1/common.ts';
+import { LearnerServiceService } from '#shared/wire/gen/synod/v1/learner_service.ts';
+import type { StoreAddress } from '#shared/wire/gen/synod/v1/learner_service.ts';
+import { DEFAULT_TIMING } from '#shared/base/timing.ts';
 import { ask, untilInterrupted } from '../reach.ts';
 import type { Reach } from '../reach.ts';
 import type { StoresReport } from './rows.ts';

@@ -12,14 +12,14 @@
 import { isUtf8 } from 'node:buffer';
 import { createReadStream } from 'node:fs';
 import * as z from 'zod';
-import { SynodError, messageOf } from '../../base/errors.ts';
-import { decodeFile } from '../../base/text.ts';
-import { memberName } from '../../client/trace-merge.ts';
-import type { Traced } from '../../client/trace-merge.ts';
-import { BALLOT_ZERO, CLASSIC, FAST, INHERITED, formatBallot } from '../../paxos/ballot.ts';
-import type { Ballot } from '../../paxos/ballot.ts';
-import { TRACE_KINDS, TRACE_LIMITS, TRACE_MESSAGES, missingField } from '../../wire/codec/trace.ts';
-import type { TraceMember } from '../../wire/codec/trace.ts';
+import { SynodError, messageOf } from '#shared/base/errors.ts';
+import { decodeFile } from '#shared/base/text.ts';
+import { memberName } from '#shared/client/trace-merge.ts';
+import type { Traced } from '#shared/client/trace-merge.ts';
+import { BALLOT_ZERO, CLASSIC, FAST, INHERITED, formatBallot } from '#shared/paxos/ballot.ts';
+import type { Ballot } from '#shared/paxos/ballot.ts';
+import { TRACE_KINDS, TRACE_LIMITS, TRACE_MESSAGES, missingField } from '#shared/wire/codec/trace.ts';
+import type { TraceMember } from '#shared/wire/codec/trace.ts';
 import { showName } from '../text.ts';
 
 export interface Remark {

@@ -2,8 +2,8 @@
  * Builds the rows of a message-sequence chart: one per local event, and one per received message. A message to several
  * members becomes a single row, unless something else happened to a later receiver in between.
  */
-import { memberShort } from '../../client/trace.ts';
-import type { Traced, TraceMember } from '../../client/trace.ts';
+import { memberShort } from '#shared/client/trace.ts';
+import type { Traced, TraceMember } from '#shared/client/trace.ts';
 import { describeInChinese } from './zh.ts';
 import { describe, partOf, shortBallot } from './words.ts';
 import type { Part } from './words.ts';

@@ -1,10 +1,10 @@
 /** Describes trace events: briefly for `synodctl trace`, and as the steps of a proposal for the console. */
-import { memberShort } from '../../client/trace.ts';
-import type { ProposalId, Ballot } from '../../client/index.ts';
-import type { Traced, TracedVotes } from '../../client/trace.ts';
-import { isStoreLog } from '../../machine/stores.ts';
-import { FAST, formatBallot, isFast, sameBallot } from '../../paxos/ballot.ts';
-import type { TraceKind, TraceMessage } from '../../wire/codec/trace.ts';
+import { memberShort } from '#shared/client/trace.ts';
+import type { ProposalId, Ballot } from '#shared/client/index.ts';
+import type { Traced, TracedVotes } from '#shared/client/trace.ts';
+import { isStoreLog } from '#shared/machine/stores.ts';
+import { FAST, formatBallot, isFast, sameBallot } from '#shared/paxos/ballot.ts';
+import type { TraceKind, TraceMessage } from '#shared/wire/codec/trace.ts';
 import { showName } from '../text.ts';
 import { showValue } from '../values.ts';
 import { text, verbatim } from '../language.ts';

@@ -2,8 +2,8 @@
  * The Chinese text of chart rows, for the console's tours. A row is the event's name followed by its ballot, slots and
  * value, so this catalogue is keyed by kind of event and not by English text.
  */
-import type { Traced, TracedVotes } from '../../client/trace.ts';
-import type { TraceKind, TraceMessage } from '../../wire/codec/trace.ts';
+import type { Traced, TracedVotes } from '#shared/client/trace.ts';
+import type { TraceKind, TraceMessage } from '#shared/wire/codec/trace.ts';
 import { reasonOf, shortBallot, valueText } from './words.ts';
 
 const NAMES: Readonly<Record<Exclude<TraceKind, 'sent' | 'received'> | TraceMessage, string>> = {

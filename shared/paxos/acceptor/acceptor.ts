@@ -4,9 +4,9 @@
  * Votes at or above the watermark of a log are kept in memory. Older votes are in the journal. Events that need them
  * request a `load`, and are handled again when the votes are `loaded`.
  */
-import { assert, assertNever } from '../../base/assert.ts';
-import { LIMITS } from '../../base/limits.ts';
-import type { Machine, Moment } from '../../base/step.ts';
+import { assert, assertNever } from '#shared/base/assert.ts';
+import { LIMITS } from '#shared/base/limits.ts';
+import type { Machine, Moment } from '#shared/base/step.ts';
 import { compareBallots, isFast, isInherited, sameBallot, type Owner } from '../ballot.ts';
 import { ENDED_TIP } from '../messages.ts';
 import type { Accept, Any, Fetch, Prepare, RejectReason, TipQuestion } from '../messages.ts';

@@ -4,8 +4,8 @@
  *
  *   log (closed at ballot zero: partial) ─▶ votes at `INHERITED`, window by window ─▶ promise (whole)
  */
-import { Batch } from '../../base/batch.ts';
-import { LIMITS } from '../../base/limits.ts';
+import { Batch } from '#shared/base/batch.ts';
+import { LIMITS } from '#shared/base/limits.ts';
 import { BALLOT_ZERO, CLASSIC, compareBallots, INHERITED } from '../ballot.ts';
 import type { Ballot } from '../ballot.ts';
 import type { AcceptorRecord, Prepare, Promised } from '../messages.ts';

@@ -1,8 +1,8 @@
 /** The state of one log at an acceptor. */
-import { assert } from '../../base/assert.ts';
-import type { Batch } from '../../base/batch.ts';
-import { LIMITS } from '../../base/limits.ts';
-import { RangeMap } from '../../base/range-map.ts';
+import { assert } from '#shared/base/assert.ts';
+import type { Batch } from '#shared/base/batch.ts';
+import { LIMITS } from '#shared/base/limits.ts';
+import { RangeMap } from '#shared/base/range-map.ts';
 import {
   BALLOT_ZERO,
   compareBallots,

@@ -1,5 +1,5 @@
 /** Votes below a log's watermark are only in the journal. An event that needs them waits here until they are read. */
-import type { Range, RangeMap } from '../../base/range-map.ts';
+import type { Range, RangeMap } from '#shared/base/range-map.ts';
 import type { VoteRange } from '../messages.ts';
 import { newVotes, PAGE_VOTES_MAX, type LogRecord, type Vote } from './log.ts';
 import { RECORD_BYTES, type Output } from './output.ts';

@@ -1,7 +1,7 @@
 /** The state of an acceptor, and how it is rebuilt from the records of the journal. */
-import { assert, assertNever } from '../../base/assert.ts';
-import { RESERVED_LOG_PREFIX } from '../../base/limits.ts';
-import { tombstoneOf, tombstonePages } from '../../base/tombstone.ts';
+import { assert, assertNever } from '#shared/base/assert.ts';
+import { RESERVED_LOG_PREFIX } from '#shared/base/limits.ts';
+import { tombstoneOf, tombstonePages } from '#shared/base/tombstone.ts';
 import { compareBallots, isInherited, maxBallot, sameBallot } from '../ballot.ts';
 import type { AcceptorRecord, RecordedLearner } from '../messages.ts';
 import { ANY_TWO_DISKS } from './holders.ts';

@@ -4,7 +4,7 @@
  * many slots they cover. A slot always belongs to exactly one piece, and a piece is dropped with its last slot, so the
  * index does not grow when a proposer repeats votes in the same slots.
  */
-import { RangeMap } from '../../base/range-map.ts';
+import { RangeMap } from '#shared/base/range-map.ts';
 
 export interface Piece {
   /** Journal positions, both inclusive. */

@@ -7,7 +7,7 @@
  * Votes at ballot zero are never treated as promises. Any proposer may recover from that ballot, and two proposers that
  * used the votes of different quorums as promises could choose two values.
  */
-import { Batch } from '../../base/batch.ts';
+import { Batch } from '#shared/base/batch.ts';
 import { BALLOT_ZERO, type Ballot } from '../ballot.ts';
 import { identityOf } from '../identity.ts';
 import type { Accepted, Promised, Rejected } from '../messages.ts';

@@ -8,8 +8,8 @@
  * proposer feeds its copy of the table with each slot that it sees chosen. If it misses a slot, it loads the table from
  * a learner that has applied that slot.
  */
-import { LIMITS } from '../../base/limits.ts';
-import { Fifo } from '../../base/fifo.ts';
+import { LIMITS } from '#shared/base/limits.ts';
+import { Fifo } from '#shared/base/fifo.ts';
 import {
   BALLOT_ZERO,
   compareBallots,

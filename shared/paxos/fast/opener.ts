@@ -8,9 +8,9 @@
  * slot, at another ballot, or at ballot zero.
  */
 import { Patience } from '../proposer/patience.ts';
-import { assert } from '../../base/assert.ts';
-import { Batch } from '../../base/batch.ts';
-import { LIMITS } from '../../base/limits.ts';
+import { assert } from '#shared/base/assert.ts';
+import { Batch } from '#shared/base/batch.ts';
+import { LIMITS } from '#shared/base/limits.ts';
 import { ballotIn, compareBallots, FAST, sameBallot, successor, type Ballot } from '../ballot.ts';
 import { slotsUsedUp } from '../broken-log.ts';
 import { identityOf } from '../identity.ts';

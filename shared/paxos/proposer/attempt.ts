@@ -1,7 +1,7 @@
 /**
  * An attempt gets one slot, or a few, chosen without a leader. It is either a Basic Paxos `Round` or a `FastDecree`.
  */
-import type { Batch } from '../../base/batch.ts';
+import type { Batch } from '#shared/base/batch.ts';
 import { sameBallot, type Ballot } from '../ballot.ts';
 import type { Accepted, FromAcceptor, Promised, Rejected } from '../messages.ts';
 import type { Path } from '../peers.ts';

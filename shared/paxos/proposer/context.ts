@@ -1,6 +1,6 @@
 /** What the parts of a proposer share: its options, events and effects, and the context of the present step. */
-import type { Batch } from '../../base/batch.ts';
-import { BusyMap } from '../../base/busy-map.ts';
+import type { Batch } from '#shared/base/batch.ts';
+import { BusyMap } from '#shared/base/busy-map.ts';
 import { ballotIn, CLASSIC, type Ballot, type Owner } from '../ballot.ts';
 import type { FromAcceptor, Promised, ToAcceptor } from '../messages.ts';
 import type { Note, NoteEffect } from '../notes.ts';

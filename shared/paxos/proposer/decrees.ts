@@ -1,7 +1,7 @@
 /** The decrees of a proposer: one attempt for each log, and the proposals that wait for what it chooses. */
-import { assertNever } from '../../base/assert.ts';
-import { bytesEqual } from '../../base/batch.ts';
-import { SMALL_VALUE_BYTES } from '../../base/limits.ts';
+import { assertNever } from '#shared/base/assert.ts';
+import { bytesEqual } from '#shared/base/batch.ts';
+import { SMALL_VALUE_BYTES } from '#shared/base/limits.ts';
 import { deliver, type Attempt, type AttemptResult } from './attempt.ts';
 import type { Ballot } from '../ballot.ts';
 import { FastDecree } from '../fast/decree.ts';

@@ -2,7 +2,7 @@
  * Tracks, from heartbeats, which proposers are alive and which logs they lead. Safety does not depend on it: a wrong
  * guess only costs a message.
  */
-import { beatOf } from '../../base/ticker.ts';
+import { beatOf } from '#shared/base/ticker.ts';
 import { formatBallot, sameBallot, type Ballot } from '../ballot.ts';
 import { firstLeader, hash32 } from '../hash.ts';
 import { LED_PAGE, type Heartbeat, type LedChange, type LedLog } from '../peers.ts';

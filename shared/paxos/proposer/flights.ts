@@ -1,7 +1,7 @@
 /** A flight is a batch that was sent to the acceptors at one ballot and is not yet known to be chosen. */
-import { assert } from '../../base/assert.ts';
-import { Batch } from '../../base/batch.ts';
-import { LIMITS } from '../../base/limits.ts';
+import { assert } from '#shared/base/assert.ts';
+import { Batch } from '#shared/base/batch.ts';
+import { LIMITS } from '#shared/base/limits.ts';
 import type { Ballot } from '../ballot.ts';
 import type { Accepted } from '../messages.ts';
 import type { Found } from '../phase1.ts';

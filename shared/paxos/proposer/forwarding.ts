@@ -2,7 +2,7 @@
  * Tracks the proposals that this proposer has forwarded to the leader of their log, or to the proposer expected to lead
  * it.
  */
-import { BusyMap } from '../../base/busy-map.ts';
+import { BusyMap } from '#shared/base/busy-map.ts';
 import type { Forward, Forwarded, ForwardedProgress } from '../peers.ts';
 import { reportProgress } from './proposals.ts';
 import { note, type Context, type Proposal } from './context.ts';

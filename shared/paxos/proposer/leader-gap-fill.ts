@@ -3,7 +3,7 @@
  * at its own ballot, and proposes again the values that it finds. These slots are already chosen, so it never proposes
  * a value of its own (R10).
  */
-import type { RangeMap } from '../../base/range-map.ts';
+import type { RangeMap } from '#shared/base/range-map.ts';
 import { sameBallot, type Ballot } from '../ballot.ts';
 import type { Accepted, ChosenAt, Promised } from '../messages.ts';
 import { Phase1 } from '../phase1.ts';

@@ -3,8 +3,8 @@
  * (`Campaign`), then phase 2 for all later slots (`Phase2`). Proposals that cannot be sent yet wait in a queue, from
  * which `Routing` may forward them to another leader.
  */
-import { assert, assertNever } from '../../base/assert.ts';
-import { Fifo } from '../../base/fifo.ts';
+import { assert, assertNever } from '#shared/base/assert.ts';
+import { Fifo } from '#shared/base/fifo.ts';
 import { sameBallot, type Ballot } from '../ballot.ts';
 import type { FromAcceptor, Promised, Rejected } from '../messages.ts';
 import { Campaign, leadPrepare } from './campaign.ts';

@@ -2,7 +2,7 @@
  * Holds one `LogProposer` for each log that this proposer leads or has work for, and tracks which of them need
  * attention at a tick or at the end of a turn.
  */
-import { assert } from '../../base/assert.ts';
+import { assert } from '#shared/base/assert.ts';
 import type { Election } from './election.ts';
 import { LogProposer } from './log-proposer.ts';
 import { note } from './context.ts';

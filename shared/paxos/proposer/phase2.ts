@@ -4,11 +4,11 @@
  * the chosen prefix alone, because the leader's copy of the session table is complete before it sends a value of its
  * own (R12).
  */
-import { assert } from '../../base/assert.ts';
-import { Batch } from '../../base/batch.ts';
-import type { Fifo } from '../../base/fifo.ts';
-import { LIMITS } from '../../base/limits.ts';
-import { RangeMap } from '../../base/range-map.ts';
+import { assert } from '#shared/base/assert.ts';
+import { Batch } from '#shared/base/batch.ts';
+import type { Fifo } from '#shared/base/fifo.ts';
+import { LIMITS } from '#shared/base/limits.ts';
+import { RangeMap } from '#shared/base/range-map.ts';
 import { compareBallots, formatBallot, ownedBy, type Ballot } from '../ballot.ts';
 import { checkLog, checkNoConflict, slotsUsedUp } from '../broken-log.ts';
 import { ALL_LEARNERS } from '../messages.ts';

@@ -2,7 +2,7 @@
  * A health check of the acceptors: the proposer periodically gets a no-op chosen in a log of its own, to show that a
  * quorum works.
  */
-import { probeLog } from '../../base/limits.ts';
+import { probeLog } from '#shared/base/limits.ts';
 import type { FromAcceptor } from '../messages.ts';
 import { deliver } from './attempt.ts';
 import { isReachable, note, type Context } from './context.ts';

@@ -2,14 +2,14 @@
  * The proposer: takes proposals for any log, and dispatches each event to the component that it concerns. It stores
  * nothing on disk. Its ballots include the random incarnation of this process, so none is reused after a restart.
  */
-import { assert, assertNever } from '../../base/assert.ts';
+import { assert, assertNever } from '#shared/base/assert.ts';
 import { BALLOT_ZERO, type Ballot, type Owner } from '../ballot.ts';
 import { BrokenLog } from '../broken-log.ts';
 import { FastLogs } from '../fast/logs.ts';
 import type { FromAcceptor } from '../messages.ts';
 import type { Finish, Forward, PeerMessage } from '../peers.ts';
 import type { QuorumSystem } from '../quorum/quorum.ts';
-import type { Machine, Moment } from '../../base/step.ts';
+import type { Machine, Moment } from '#shared/base/step.ts';
 import type { Cause } from './causes.ts';
 import { Decrees } from './decrees.ts';
 import { Election } from './election.ts';

@@ -5,8 +5,8 @@
  * slots in a log without a leader.
  */
 import { Patience } from './patience.ts';
-import { Batch } from '../../base/batch.ts';
-import { LIMITS } from '../../base/limits.ts';
+import { Batch } from '#shared/base/batch.ts';
+import { LIMITS } from '#shared/base/limits.ts';
 import type { Attempt, AttemptResult } from './attempt.ts';
 import { compareBallots, type Ballot } from '../ballot.ts';
 import { BrokenLog, checkLog, checkNoConflict, roundsUsedUp, slotsUsedUp } from '../broken-log.ts';

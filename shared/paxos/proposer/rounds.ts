@@ -2,7 +2,7 @@
  * Allocates the round numbers of a proposer's ballots. Each log counts its rounds separately, because a round seen in
  * one log is irrelevant to another. An incarnation never uses a round twice in a log (R2).
  */
-import { LIMITS } from '../../base/limits.ts';
+import { LIMITS } from '#shared/base/limits.ts';
 import type { Ballot } from '../ballot.ts';
 
 /**

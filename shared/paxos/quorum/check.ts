@@ -2,8 +2,8 @@
  * Checks that quorums intersect (R7) by brute force: with at most 7 acceptors, there are only 128 sets. Every superset
  * of a quorum is a quorum.
  */
-import { assert } from '../../base/assert.ts';
-import { partitionPoint } from '../../base/search.ts';
+import { assert } from '#shared/base/assert.ts';
+import { partitionPoint } from '#shared/base/search.ts';
 
 /** Which sets are quorums of each phase. */
 export interface Rule {

@@ -2,7 +2,7 @@
  * Quorum systems: which sets of acceptors decide. A set is a bit mask over the acceptors' positions in the configuration, which is sorted
  * by id. Every system is checked when it is created, by computing the intersections (check.ts, R7).
  */
-import { SynodError } from '../../base/errors.ts';
+import { SynodError } from '#shared/base/errors.ts';
 import {
   bitCount,
   firstMiss,

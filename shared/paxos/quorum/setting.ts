@@ -7,7 +7,7 @@
  *   weighted:ID=WEIGHT,…:Q1,Q2[,QF]           as sizes, of weights
  *   sets:ID+ID,…/ID+ID,…[/ID+ID,…]            the sets that promise, that choose, that choose at a fast ballot
  */
-import { SynodError } from '../../base/errors.ts';
+import { SynodError } from '#shared/base/errors.ts';
 import { bySize, explicit, grid, majority, weighted, type QuorumSystem } from './quorum.ts';
 
 /** The syntax of a quorum setting, worded to follow "must be" in an error message. */

@@ -11,8 +11,8 @@ import { resolve } from 'node:path';
 import type * as Yaml from 'yaml';
 import type { z } from 'zod';
 import { distance } from 'fastest-levenshtein';
-import { SynodError, messageOf } from '../../base/errors.ts';
-import { decodeFile } from '../../base/text.ts';
+import { SynodError, messageOf } from '#shared/base/errors.ts';
+import { decodeFile } from '#shared/base/text.ts';
 import { adviceOnEtcdSetting } from './etcd-settings.ts';
 import type { Meta } from './values.ts';
 

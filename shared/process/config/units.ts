@@ -1,5 +1,5 @@
 /** Parses and formats durations and sizes, such as `5s` and `64MiB`, for all settings, flags and files. */
-import { DAY_MS } from '../../base/timing.ts';
+import { DAY_MS } from '#shared/base/timing.ts';
 
 const DURATION_MS: Readonly<Record<string, number>> = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000 };
 /** The spellings of time units. A capital `M` is rejected, because it could mean minutes or months. */

@@ -1,5 +1,5 @@
-import { beatOf, everyBeat } from '../../base/ticker.ts';
-import type { Clock } from '../../base/clock.ts';
+import { beatOf, everyBeat } from '#shared/base/ticker.ts';
+import type { Clock } from '#shared/base/clock.ts';
 import type { Metrics } from './metrics.ts';
 
 /** The sampling interval. A shorter one would use more CPU than everything else in an idle process. */

@@ -3,8 +3,8 @@
  * a journal. So the logger limits both the length of a line and the bytes per minute of lines with the same message.
  */
 import { pino } from 'pino';
-import { shortened } from '../../base/errors.ts';
-import type { Log } from '../../base/log.ts';
+import { shortened } from '#shared/base/errors.ts';
+import type { Log } from '#shared/base/log.ts';
 import { standardOutput } from './output.ts';
 
 export interface LoggerOptions {

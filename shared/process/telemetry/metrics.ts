@@ -6,7 +6,7 @@
  *
  * Updates change only plain numbers, because prom-client's own metrics validate and hash their labels on every update.
  */
-import { assert } from '../../base/assert.ts';
+import { assert } from '#shared/base/assert.ts';
 import { Registry, collectDefaultMetrics } from 'prom-client';
 import type { Metric } from 'prom-client';
 import { TIMER_MS_MAX } from '../clock.ts';

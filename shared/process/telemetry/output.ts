@@ -7,9 +7,9 @@
  * because Node cannot exit during a write.
  */
 import { fstat, fstatSync, write, writeSync } from 'node:fs';
-import { Backoff } from '../../base/backoff.ts';
-import { Fifo } from '../../base/fifo.ts';
-import { DEFAULT_TIMING } from '../../base/timing.ts';
+import { Backoff } from '#shared/base/backoff.ts';
+import { Fifo } from '#shared/base/fifo.ts';
+import { DEFAULT_TIMING } from '#shared/base/timing.ts';
 import { realRandom } from '../clock.ts';
 
 /** Asynchronous writes to a regular file. Files have no non-blocking mode, so these writes use the thread pool. */

@@ -4,7 +4,7 @@
  */
 import { open } from 'lmdb';
 import type { RootDatabase, RootDatabaseOptions } from 'lmdb';
-import { briefPart } from '../../base/bytes.ts';
+import { briefPart } from '#shared/base/bytes.ts';
 import type { Change, FileUse } from '../disk.ts';
 
 /**

@@ -10,10 +10,10 @@
 import { constants } from 'node:os';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { RangeOptions } from 'lmdb';
-import { diskErrorCode } from '../../base/disk.ts';
-import { messageOf, SynodError } from '../../base/errors.ts';
-import type { Row } from '../../machine/state-machine.ts';
-import { diskErrorText, fullText, spaceIn, spaceText } from '../../process/disk-error.ts';
+import { diskErrorCode } from '#shared/base/disk.ts';
+import { messageOf, SynodError } from '#shared/base/errors.ts';
+import type { Row } from '#shared/machine/state-machine.ts';
+import { diskErrorText, fullText, spaceIn, spaceText } from '#shared/process/disk-error.ts';
 import { ReplicaDamage } from '../damage.ts';
 import { WriteFailure } from '../disk.ts';
 import type { Change, DiskSnapshot, FileUse, RowDisk, Space } from '../disk.ts';

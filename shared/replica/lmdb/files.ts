@@ -7,10 +7,10 @@
 import { accessSync, closeSync, constants, fstatSync, openSync, readSync, writeSync } from 'node:fs';
 import { endianness } from 'node:os';
 import { join } from 'node:path';
-import { messageOf, SynodError } from '../../base/errors.ts';
-import { diskErrorCode } from '../../base/disk.ts';
+import { messageOf, SynodError } from '#shared/base/errors.ts';
+import { diskErrorCode } from '#shared/base/disk.ts';
 import { ReplicaDamage } from '../damage.ts';
-import { isThere } from '../../process/files.ts';
+import { isThere } from '#shared/process/files.ts';
 
 const MAGIC = 0xbeefc0de;
 const VERSION = 2;

@@ -4,7 +4,7 @@
  */
 import { closeSync, constants, existsSync, openSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { giveToOwner } from '../../process/files.ts';
+import { giveToOwner } from '#shared/process/files.ts';
 
 const FILE = 'lock.mdb';
 /** The size that LMDB gives the lock file for 126 readers. */

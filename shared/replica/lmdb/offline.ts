@@ -2,8 +2,8 @@
  * Read-only access to the disk of a stopped learner, for a restore. It tolerates damage at which the learner refuses to
  * start, because this may be the only copy of the data.
  */
-import { briefPart } from '../../base/bytes.ts';
-import type { Row } from '../../machine/state-machine.ts';
+import { briefPart } from '#shared/base/bytes.ts';
+import type { Row } from '#shared/machine/state-machine.ts';
 import { isIntact } from '../checksums.ts';
 import type { DiskSnapshot } from '../disk.ts';
 import { CONTENT_KINDS, keys, KINDS, logInKey, PREFIX_BYTES } from '../keys.ts';

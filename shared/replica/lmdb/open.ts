@@ -1,6 +1,6 @@
 /** Opens a learner's replica in its data directory. */
 import { createHash } from 'node:crypto';
-import { SynodError } from '../../base/errors.ts';
+import { SynodError } from '#shared/base/errors.ts';
 import { ReplicaDamage } from '../damage.ts';
 import { readIdentity } from '../identity.ts';
 import { keys, KINDS, logInKey } from '../keys.ts';

@@ -5,8 +5,8 @@
 import { spawnSync } from 'node:child_process';
 import { createRequire } from 'node:module';
 import { pathToFileURL } from 'node:url';
-import { SynodError } from '../../base/errors.ts';
-import { blamesMemory } from '../../process/heap.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import { blamesMemory } from '#shared/process/heap.ts';
 
 /** The `--without` value that skips the scan. No log has the number 0. */
 export const UNSCANNED = '#0';

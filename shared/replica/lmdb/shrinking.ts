@@ -8,10 +8,10 @@
  */
 import { chmodSync, mkdirSync, renameSync, rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';
-import { compareBytes } from '../../base/batch.ts';
-import { after } from '../../base/bytes.ts';
-import type { Row } from '../../machine/state-machine.ts';
-import { isThere, syncDirectory } from '../../process/files.ts';
+import { compareBytes } from '#shared/base/batch.ts';
+import { after } from '#shared/base/bytes.ts';
+import type { Row } from '#shared/machine/state-machine.ts';
+import { isThere, syncDirectory } from '#shared/process/files.ts';
 import type { Change } from '../disk.ts';
 import { DataFile, unwrapCommitError } from './data-file.ts';
 import { checkLmdbFiles } from './files.ts';

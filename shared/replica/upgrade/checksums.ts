@@ -2,12 +2,12 @@
  * Upgrades format 1 to format 2, which differs only in having row checksums. Synod 0.1.0 created format 1, and 0.2.0
  * may have continued it.
  */
-import { compareBytes } from '../../base/batch.ts';
-import { after, briefPart } from '../../base/bytes.ts';
-import { decodeText } from '../../base/text.ts';
-import { encodeJson } from '../../machine/json.ts';
-import { RowSum } from '../../machine/row-sum.ts';
-import type { Row } from '../../machine/state-machine.ts';
+import { compareBytes } from '#shared/base/batch.ts';
+import { after, briefPart } from '#shared/base/bytes.ts';
+import { decodeText } from '#shared/base/text.ts';
+import { encodeJson } from '#shared/machine/json.ts';
+import { RowSum } from '#shared/machine/row-sum.ts';
+import type { Row } from '#shared/machine/state-machine.ts';
 import { isIntact, seal, unseal } from '../checksums.ts';
 import { CHECKPOINT_SPACING } from '../digest.ts';
 import type { DiskView, RowDisk } from '../disk.ts';

@@ -3,13 +3,13 @@
  * machine.
  */
 import { keys, KINDS } from '../keys.ts';
-import { bytesEqual } from '../../base/batch.ts';
-import { readHead } from '../../kv/upgrade/head.ts';
-import { rowKeys } from '../../kv/upgrade/rows.ts';
-import type { Row } from '../../machine/state-machine.ts';
-import type { StoreState } from '../../kv/state.ts';
-import { convert, measure } from '../../kv/upgrade/convert.ts';
-import { oldStoreMachine } from '../../kv/upgrade/machine.ts';
+import { bytesEqual } from '#shared/base/batch.ts';
+import { readHead } from '#shared/kv/upgrade/head.ts';
+import { rowKeys } from '#shared/kv/upgrade/rows.ts';
+import type { Row } from '#shared/machine/state-machine.ts';
+import type { StoreState } from '#shared/kv/state.ts';
+import { convert, measure } from '#shared/kv/upgrade/convert.ts';
+import { oldStoreMachine } from '#shared/kv/upgrade/machine.ts';
 import { indexTooLarge, TooLarge } from '../damage.ts';
 import { Draft } from '../draft.ts';
 import type { Progress } from '../progress.ts';

@@ -1,5 +1,5 @@
 /** Wraps an outgoing call, so that injected faults apply to its messages in both directions. */
-import type { ReceivedStatus } from '../../wire/status.ts';
+import type { ReceivedStatus } from '#shared/wire/status.ts';
 import { FAILED } from '../call-error.ts';
 import type { BeginCall, RawCall, RawListener } from '../link/call.ts';
 import { STATUS } from '../server/response-headers.ts';

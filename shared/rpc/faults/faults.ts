@@ -2,24 +2,24 @@
  * Fault injection for tests: drops or delays messages between this process and others, as requested through
  * FaultService. If the setting `faults` is off, no message passes through this code.
  */
-import { shortened } from '../../base/errors.ts';
+import { shortened } from '#shared/base/errors.ts';
 import { randomBytes } from 'node:crypto';
-import type { Clock, Random } from '../../base/clock.ts';
+import type { Clock, Random } from '#shared/base/clock.ts';
 import type { ChannelOptions } from '../link/channel.ts';
 import type { Route } from '../server/call.ts';
-import type { Log } from '../../base/log.ts';
-import { faultsAreOff, faultText, readFault, writeFault } from '../../wire/codec/fault.ts';
-import type { Fault } from '../../wire/codec/fault.ts';
-import { ANY_ROLE, checkHeader, readClientHeader, writeHeader } from '../../wire/codec/header.ts';
-import type { Header, Role } from '../../wire/codec/header.ts';
-import type { Header as WireHeader } from '../../wire/gen/synod/v1/common.ts';
-import { FaultServiceService } from '../../wire/gen/synod/v1/fault_service.ts';
-import { served } from '../../wire/raw.ts';
-import { realClock, realRandom } from '../../process/clock.ts';
-import type { Call } from '../../wire/calls.ts';
+import type { Log } from '#shared/base/log.ts';
+import { faultsAreOff, faultText, readFault, writeFault } from '#shared/wire/codec/fault.ts';
+import type { Fault } from '#shared/wire/codec/fault.ts';
+import { ANY_ROLE, checkHeader, readClientHeader, writeHeader } from '#shared/wire/codec/header.ts';
+import type { Header, Role } from '#shared/wire/codec/header.ts';
+import type { Header as WireHeader } from '#shared/wire/gen/synod/v1/common.ts';
+import { FaultServiceService } from '#shared/wire/gen/synod/v1/fault_service.ts';
+import { served } from '#shared/wire/raw.ts';
+import { realClock, realRandom } from '#shared/process/clock.ts';
+import type { Call } from '#shared/wire/calls.ts';
 import { service } from '../methods.ts';
 import type { ServedService } from '../methods.ts';
-import type { Metrics } from '../../process/telemetry/metrics.ts';
+import type { Metrics } from '#shared/process/telemetry/metrics.ts';
 import { ClientCall } from './client-call.ts';
 import type { CallPorts } from './judged-call.ts';
 import { judgedRoute } from './server-call.ts';

@@ -2,7 +2,7 @@
  * The two lanes (directions) of a call under fault injection. A call that has lost a message is ended, because a stream
  * must not have gaps.
  */
-import type { Clock } from '../../base/clock.ts';
+import type { Clock } from '#shared/base/clock.ts';
 import { Lane } from './lane.ts';
 import type { FaultTable, Peer, Direction } from './table.ts';
 

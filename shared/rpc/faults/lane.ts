@@ -4,7 +4,7 @@
  * Once a lane has lost an item, it drops all later ones, so the receiver sees a prefix of the stream and never a gap.
  * The protocol relies on streams being ordered and lossless.
  */
-import type { Clock } from '../../base/clock.ts';
+import type { Clock } from '#shared/base/clock.ts';
 import type { FaultTable, Peer, Direction } from './table.ts';
 
 export interface Item {

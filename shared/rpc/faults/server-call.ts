@@ -6,7 +6,7 @@ import type { CallListener, Route, ServedCall } from '../server/call.ts';
 import type { RequestHeaders } from '../server/headers.ts';
 import { STATUS } from '../server/response-headers.ts';
 import type { CallStatus, Fields } from '../server/response-headers.ts';
-import { senderOf } from '../../wire/codec/sender.ts';
+import { senderOf } from '#shared/wire/codec/sender.ts';
 import { JudgedCall, LOST_TEXT } from './judged-call.ts';
 import type { CallPorts } from './judged-call.ts';
 import type { Item } from './lane.ts';

@@ -2,11 +2,11 @@
  * The active faults of one role, and their verdict on each message. Time and randomness are injected, and the table
  * knows nothing of gRPC.
  */
-import { SynodError } from '../../base/errors.ts';
-import type { Clock, Random } from '../../base/clock.ts';
-import { FAULT_LIMITS } from '../../wire/codec/fault.ts';
-import type { Fault } from '../../wire/codec/fault.ts';
-import type { Role } from '../../wire/codec/header.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import type { Clock, Random } from '#shared/base/clock.ts';
+import { FAULT_LIMITS } from '#shared/wire/codec/fault.ts';
+import type { Fault } from '#shared/wire/codec/fault.ts';
+import type { Role } from '#shared/wire/codec/header.ts';
 
 /** The other end of a call. A client has id 0. */
 export interface Peer {

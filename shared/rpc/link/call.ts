@@ -1,6 +1,6 @@
 /** One outgoing call at the byte level: sends its messages under HTTP/2 flow control, and reassembles the responses. */
-import { LIMITS } from '../../base/limits.ts';
-import type { ReceivedStatus } from '../../wire/status.ts';
+import { LIMITS } from '#shared/base/limits.ts';
+import type { ReceivedStatus } from '#shared/wire/status.ts';
 import { FAILED } from '../call-error.ts';
 import { Backlog } from '../server/backlog.ts';
 import type { RequestHeaders } from '../server/headers.ts';

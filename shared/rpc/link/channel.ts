@@ -4,10 +4,10 @@
  * twice (R12).
  */
 import { Readable } from 'node:stream';
-import { Backoff } from '../../base/backoff.ts';
-import type { SynodError } from '../../base/errors.ts';
-import { realRandom } from '../../process/clock.ts';
-import type { ReceivedStatus } from '../../wire/status.ts';
+import { Backoff } from '#shared/base/backoff.ts';
+import type { SynodError } from '#shared/base/errors.ts';
+import { realRandom } from '#shared/process/clock.ts';
+import type { ReceivedStatus } from '#shared/wire/status.ts';
 import { errorReader, FAILED, namingPort } from '../call-error.ts';
 import { portAbove } from '../loopback.ts';
 import type { Method } from '../methods.ts';

@@ -2,12 +2,12 @@
 import { once } from 'node:events';
 import { connect, isIP } from 'node:net';
 import type { Socket } from 'node:net';
-import { messageOf } from '../../base/errors.ts';
+import { messageOf } from '#shared/base/errors.ts';
 import { FAILED } from '../call-error.ts';
 import { hostOf, requireLoopback } from '../loopback.ts';
 import { lookUp } from '../names.ts';
 import type { Secure } from '../tls/handshake.ts';
-import type { ReceivedStatus } from '../../wire/status.ts';
+import type { ReceivedStatus } from '#shared/wire/status.ts';
 
 export interface DialOptions {
   /** Performs the TLS handshake. Default: no TLS. */

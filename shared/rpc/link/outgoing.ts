@@ -2,12 +2,12 @@
  * The typed layer of an outgoing call: encodes and decodes messages, enforces the deadline, and reports the end exactly
  * once.
  */
-import { messageOf } from '../../base/errors.ts';
-import type { SynodError } from '../../base/errors.ts';
-import { realClock } from '../../process/clock.ts';
-import { answerDecoder } from '../../wire/raw.ts';
-import type { ReceivedStatus } from '../../wire/status.ts';
-import type { FrameSink } from '../../wire/stream-writer.ts';
+import { messageOf } from '#shared/base/errors.ts';
+import type { SynodError } from '#shared/base/errors.ts';
+import { realClock } from '#shared/process/clock.ts';
+import { answerDecoder } from '#shared/wire/raw.ts';
+import type { ReceivedStatus } from '#shared/wire/status.ts';
+import type { FrameSink } from '#shared/wire/stream-writer.ts';
 import { FAILED } from '../call-error.ts';
 import type { Method } from '../methods.ts';
 import { soon } from '../server/output.ts';

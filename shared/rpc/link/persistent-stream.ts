@@ -5,17 +5,17 @@
  * stream breaks, it is reopened immediately, and after that with backoff. Messages written to a broken stream may or
  * may not have arrived. They are never resent here, and the protocol tolerates that.
  */
-import { SynodError } from '../../base/errors.ts';
-import type { Clock, Random } from '../../base/clock.ts';
-import { realClock, realRandom } from '../../process/clock.ts';
-import { Backoff } from '../../base/backoff.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import type { Clock, Random } from '#shared/base/clock.ts';
+import { realClock, realRandom } from '#shared/process/clock.ts';
+import { Backoff } from '#shared/base/backoff.ts';
 import type { Method } from '../methods.ts';
 import type { Channel } from './channel.ts';
 import type { Outgoing } from './outgoing.ts';
-import { StreamWriter } from '../../wire/stream-writer.ts';
-import type { StreamWriterOptions } from '../../wire/stream-writer.ts';
-import { DEFAULT_TIMING } from '../../base/timing.ts';
-import type { Timing } from '../../base/timing.ts';
+import { StreamWriter } from '#shared/wire/stream-writer.ts';
+import type { StreamWriterOptions } from '#shared/wire/stream-writer.ts';
+import { DEFAULT_TIMING } from '#shared/base/timing.ts';
+import type { Timing } from '#shared/base/timing.ts';
 
 export interface PersistentStreamOptions<Message, Req, Res> extends Omit<
   StreamWriterOptions<Message, Req>,

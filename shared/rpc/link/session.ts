@@ -1,9 +1,9 @@
 /** The client side of one HTTP/2 connection: its socket, its calls, the connection-level frames, and its shutdown. */
 import type { Socket } from 'node:net';
-import { BusyMap } from '../../base/busy-map.ts';
-import { everyBeat } from '../../base/ticker.ts';
-import { backgroundClock } from '../../process/clock.ts';
-import type { ReceivedStatus } from '../../wire/status.ts';
+import { BusyMap } from '#shared/base/busy-map.ts';
+import { everyBeat } from '#shared/base/ticker.ts';
+import { backgroundClock } from '#shared/process/clock.ts';
+import type { ReceivedStatus } from '#shared/wire/status.ts';
 import { FAILED } from '../call-error.ts';
 import { contentEnd, contentStart, FrameReader } from '../server/frame-reader.ts';
 import { CODE, ConnectionError, FLAG, FRAME, PREFACE, requireLength, SETTING, STREAM_MAX } from '../server/frames.ts';

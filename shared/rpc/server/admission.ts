@@ -3,14 +3,14 @@
  * full size as soon as its length is known. An admitted message can therefore always be received completely, and partly
  * received messages cannot deadlock. Flow control holds back the others.
  */
-import { memoryOf } from '../../base/budget.ts';
-import type { Memory, Permit } from '../../base/budget.ts';
-import type { Log } from '../../base/log.ts';
-import { Scheduler } from '../../base/scheduler.ts';
-import { DEFAULT_TIMING } from '../../base/timing.ts';
-import type { Timing } from '../../base/timing.ts';
-import { realClock } from '../../process/clock.ts';
-import { defaultMemoryBytes } from '../../process/heap.ts';
+import { memoryOf } from '#shared/base/budget.ts';
+import type { Memory, Permit } from '#shared/base/budget.ts';
+import type { Log } from '#shared/base/log.ts';
+import { Scheduler } from '#shared/base/scheduler.ts';
+import { DEFAULT_TIMING } from '#shared/base/timing.ts';
+import type { Timing } from '#shared/base/timing.ts';
+import { realClock } from '#shared/process/clock.ts';
+import { defaultMemoryBytes } from '#shared/process/heap.ts';
 
 /**
  * Large responses are dropped once unsent responses use this multiple of their memory share. Reads wait for memory

@@ -1,5 +1,5 @@
 /** The queue of one call's outgoing data that flow control has not let through yet. `Sending` drains it. */
-import type { Permit } from '../../base/budget.ts';
+import type { Permit } from '#shared/base/budget.ts';
 import { PAYLOAD_BYTES_MAX } from './frames.ts';
 import { framed, prefixOf } from './output.ts';
 

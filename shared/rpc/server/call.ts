@@ -1,5 +1,5 @@
 /** The server side of one call: the interface for its handler, and the state that its connection keeps. */
-import type { Permit } from '../../base/budget.ts';
+import type { Permit } from '#shared/base/budget.ts';
 import { Backlog } from './backlog.ts';
 import { deflate } from './gzip.ts';
 import type { RequestHeaders } from './headers.ts';

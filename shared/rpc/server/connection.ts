@@ -25,9 +25,9 @@ import type { RequestHub } from './requests.ts';
 import { ResponseHeaders, STATUS } from './response-headers.ts';
 import type { CallStatus, Fields } from './response-headers.ts';
 import { Sending } from './sending.ts';
-import { clientOf } from '../../base/tenant-queue.ts';
+import { clientOf } from '#shared/base/tenant-queue.ts';
 import { linger, namesThisHost, peerOf } from './socket.ts';
-import type { Permit } from '../../base/budget.ts';
+import type { Permit } from '#shared/base/budget.ts';
 
 /** The state and callbacks that a server shares with all its connections. */
 export interface Hub extends RequestHub {

@@ -1,6 +1,6 @@
-import { LIMITS } from '../../base/limits.ts';
-import { DEFAULT_TIMING } from '../../base/timing.ts';
-import type { Timing } from '../../base/timing.ts';
+import { LIMITS } from '#shared/base/limits.ts';
+import { DEFAULT_TIMING } from '#shared/base/timing.ts';
+import type { Timing } from '#shared/base/timing.ts';
 
 /** The limits of a server, apart from the memory budget. Times are in milliseconds. */
 export interface ServerLimits {

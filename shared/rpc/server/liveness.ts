@@ -1,6 +1,6 @@
 /** Detects whether the peer of a connection has stopped reading or responding. */
 import type { Socket } from 'node:net';
-import type { Timing } from '../../base/timing.ts';
+import type { Timing } from '#shared/base/timing.ts';
 import type { ServerLimits } from './limits.ts';
 import type { Output } from './output.ts';
 import { reset } from './socket.ts';

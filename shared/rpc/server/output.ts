@@ -5,7 +5,7 @@ import type { Socket } from 'node:net';
 import { FLAG, FRAME, HEAD_BYTES, PAYLOAD_BYTES_MAX, requireLength, WINDOW_BYTES } from './frames.ts';
 import type { ErrorCode } from './frames.ts';
 import type { ServerLimits } from './limits.ts';
-import type { Permit } from '../../base/budget.ts';
+import type { Permit } from '#shared/base/budget.ts';
 
 const BUFFER_BYTES = 64 * 1024;
 /**

@@ -2,9 +2,9 @@
  * The receiving half of a connection's calls: turns header blocks and DATA frames into complete requests, with flow
  * control and admission.
  */
-import { BusyMap } from '../../base/busy-map.ts';
-import type { Permit } from '../../base/budget.ts';
-import { clientOf } from '../../base/tenant-queue.ts';
+import { BusyMap } from '#shared/base/busy-map.ts';
+import type { Permit } from '#shared/base/budget.ts';
+import { clientOf } from '#shared/base/tenant-queue.ts';
 import type { Admission } from './admission.ts';
 import { Call } from './call.ts';
 import type { CallListener, Carrier, Route } from './call.ts';

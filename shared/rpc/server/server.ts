@@ -23,11 +23,11 @@ import { serverLimitsOf } from './limits.ts';
 import type { Refusal, ServerLimits } from './limits.ts';
 import { Admission } from './admission.ts';
 import { STATUS } from './response-headers.ts';
-import { everyMs } from '../../base/every.ts';
-import type { Log } from '../../base/log.ts';
-import { Shortage } from '../../base/shortage.ts';
-import { everyBeat } from '../../base/ticker.ts';
-import { backgroundClock, realClock, TIMER_MS_MAX } from '../../process/clock.ts';
+import { everyMs } from '#shared/base/every.ts';
+import type { Log } from '#shared/base/log.ts';
+import { Shortage } from '#shared/base/shortage.ts';
+import { everyBeat } from '#shared/base/ticker.ts';
+import { backgroundClock, realClock, TIMER_MS_MAX } from '#shared/process/clock.ts';
 
 export interface GrpcServerOptions {
   readonly limits?: Partial<ServerLimits>;

@@ -1,7 +1,7 @@
 /** Checks on certificates that need no handshake, for use at startup or when their CA is unknown. */
 import { X509Certificate } from 'node:crypto';
-import type { Log } from '../../base/log.ts';
-import { DAY_MS } from '../../base/timing.ts';
+import type { Log } from '#shared/base/log.ts';
+import { DAY_MS } from '#shared/base/timing.ts';
 
 /**
  * Warnings start this many days before a certificate expires. The alert `SynodCertificateExpires` uses the same number.

@@ -2,7 +2,7 @@
  * Reads the serial numbers from a certificate revocation list (RFC 5280, section 5.1). As in etcd, its signature and
  * dates are not checked, so an expired list does not lock out all clients.
  */
-import { decodeFile } from '../../base/text.ts';
+import { decodeFile } from '#shared/base/text.ts';
 
 const [INTEGER, SEQUENCE, UTC_TIME, GENERALIZED_TIME] = [0x02, 0x30, 0x17, 0x18];
 const PEM = /-----BEGIN X509 CRL-----([^-]+)-----END X509 CRL-----/g;

@@ -2,8 +2,8 @@
  * Identifies the owner of a certificate by its SPIFFE id, which must be its only URI name (SPIFFE X509-SVID, section
  * 2).
  */
-import type { Caller } from '../../wire/codec/header.ts';
-import { ID_MAX, memberNumber } from '../../process/config/values.ts';
+import type { Caller } from '#shared/wire/codec/header.ts';
+import { ID_MAX, memberNumber } from '#shared/process/config/values.ts';
 
 const MEMBERS = ['acceptor', 'proposer', 'learner'] as const;
 const CALLERS = [...MEMBERS, 'operator', 'client', 'reader', 'tenant'] as const;

@@ -4,17 +4,17 @@
  */
 import type { X509Certificate } from 'node:crypto';
 import type { PeerCertificate, TLSSocket, TlsOptions } from 'node:tls';
-import { SynodError } from '../../base/errors.ts';
+import { SynodError } from '#shared/base/errors.ts';
 import { FULL_HANDSHAKES } from '../server/handshakes.ts';
 import { peerOf } from '../server/socket.ts';
-import type { Log } from '../../base/log.ts';
-import { ANONYMOUS } from '../../wire/codec/header.ts';
-import type { Caller, Header } from '../../wire/codec/header.ts';
-import { allowedText, isOpen, requireRight, RIGHTS } from '../../wire/rights.ts';
-import type { Rights } from '../../wire/rights.ts';
+import type { Log } from '#shared/base/log.ts';
+import { ANONYMOUS } from '#shared/wire/codec/header.ts';
+import type { Caller, Header } from '#shared/wire/codec/header.ts';
+import { allowedText, isOpen, requireRight, RIGHTS } from '#shared/wire/rights.ts';
+import type { Rights } from '#shared/wire/rights.ts';
 import type { SecuredPages } from '../admin.ts';
-import { hostPortText } from '../../process/config/values.ts';
-import type { HostPort } from '../../process/config/values.ts';
+import { hostPortText } from '#shared/process/config/values.ts';
+import type { HostPort } from '#shared/process/config/values.ts';
 import type { CallHead } from '../guard.ts';
 import type { Membership, MemberRole, ServedPort, Towards } from '../membership.ts';
 import { Certificates } from './certificates.ts';

@@ -1,6 +1,6 @@
 /** Normalizes PEM files that were edited or concatenated by hand. */
-import { SynodError, messageOf } from '../../base/errors.ts';
-import { decodeFile } from '../../base/text.ts';
+import { SynodError, messageOf } from '#shared/base/errors.ts';
+import { decodeFile } from '#shared/base/text.ts';
 
 /**
  * Matches an END line that runs into the next block, as when a file without a final newline was concatenated with

@@ -3,7 +3,7 @@
  * list thus reaches everyone who has that file, and unlike a CRL it has no expiry date that could stop a cluster.
  */
 import type { X509Certificate } from 'node:crypto';
-import { SynodError } from '../../base/errors.ts';
+import { SynodError } from '#shared/base/errors.ts';
 import { namesIn } from './identity.ts';
 
 /** The fields of a certificate by which it can be revoked, named as in `PeerCertificate`. */

@@ -3,12 +3,12 @@
  * an operator or a member, only a client. Its common name can select a user of the store.
  */
 import type { PeerCertificate, TLSSocket, TlsOptions } from 'node:tls';
-import type { Log } from '../../base/log.ts';
-import { hostPortText } from '../../process/config/values.ts';
-import type { HostPort } from '../../process/config/values.ts';
-import { ANONYMOUS } from '../../wire/codec/header.ts';
-import type { Caller } from '../../wire/codec/header.ts';
-import type { Rights } from '../../wire/rights.ts';
+import type { Log } from '#shared/base/log.ts';
+import { hostPortText } from '#shared/process/config/values.ts';
+import type { HostPort } from '#shared/process/config/values.ts';
+import { ANONYMOUS } from '#shared/wire/codec/header.ts';
+import type { Caller } from '#shared/wire/codec/header.ts';
+import type { Rights } from '#shared/wire/rights.ts';
 import type { CallHead } from '../guard.ts';
 import type { ServedPort } from '../membership.ts';
 import { FULL_HANDSHAKES } from '../server/handshakes.ts';

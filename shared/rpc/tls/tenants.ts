@@ -5,7 +5,7 @@
  */
 import { X509Certificate } from 'node:crypto';
 import type { DetailedPeerCertificate, TLSSocket } from 'node:tls';
-import type { Caller } from '../../wire/codec/header.ts';
+import type { Caller } from '#shared/wire/codec/header.ts';
 import type { SecuredServer } from '../serve.ts';
 import { asAnchors, certificatesInPem } from './chain.ts';
 import type { Identities } from './identity.ts';

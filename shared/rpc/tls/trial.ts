@@ -5,7 +5,7 @@
 import { Duplex } from 'node:stream';
 import { connect, createServer } from 'node:tls';
 import type { SecureContextOptions, TLSSocket } from 'node:tls';
-import { messageOf } from '../../base/errors.ts';
+import { messageOf } from '#shared/base/errors.ts';
 import { CERTIFICATES_BYTES_MAX } from '../server/handshakes.ts';
 
 /** The side of a connection on which a process presents its certificate. A member is both server and client. */

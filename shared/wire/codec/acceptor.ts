@@ -5,9 +5,9 @@
  * A frame is encoded once for all receivers. In protobuf, two concatenated frames form one valid frame with the
  * messages of both, so frames queued for a slow stream are joined without being encoded again.
  */
-import { assertNever } from '../../base/assert.ts';
-import { LIMITS } from '../../base/limits.ts';
-import { formatBallot, isFast, type Ballot } from '../../paxos/ballot.ts';
+import { assertNever } from '#shared/base/assert.ts';
+import { LIMITS } from '#shared/base/limits.ts';
+import { formatBallot, isFast, type Ballot } from '#shared/paxos/ballot.ts';
 import type {
   Accept,
   Accepted,
@@ -22,11 +22,11 @@ import type {
   ToAcceptor,
   VoteRange,
   WouldPromise,
-} from '../../paxos/messages.ts';
-import type { Configuration } from '../../membership/configuration.ts';
-import type { ClusterMembers } from '../../membership/member-list.ts';
-import { Batch } from '../../base/batch.ts';
-import { copyOf } from '../../base/bytes.ts';
+} from '#shared/paxos/messages.ts';
+import type { Configuration } from '#shared/membership/configuration.ts';
+import type { ClusterMembers } from '#shared/membership/member-list.ts';
+import { Batch } from '#shared/base/batch.ts';
+import { copyOf } from '#shared/base/bytes.ts';
 import type * as wire from '../gen/synod/v1/acceptor.ts';
 import { SessionRequest, SessionResponse } from '../gen/synod/v1/acceptor.ts';
 import type { AcceptResponse, PrepareResponse } from '../gen/synod/v1/acceptor_service.ts';

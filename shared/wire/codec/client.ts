@@ -2,12 +2,12 @@
  * Validates clients' requests to ProposerService and LearnerService against all limits. A request refused here has had
  * no effect (R15).
  */
-import { SynodError } from '../../base/errors.ts';
-import { LIMITS, RESERVED_CLIENT_PREFIX, RESERVED_LOG_PREFIX } from '../../base/limits.ts';
-import { CLIENT_KEY_BYTES, clientIdOf, needsKey } from '../../machine/client-id.ts';
-import { MACHINE_LOG_PREFIX } from '../../machine/machines.ts';
-import { requestTag, TAG_BYTES } from '../../machine/requests.ts';
-import { isStoreLog } from '../../machine/stores.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import { LIMITS, RESERVED_CLIENT_PREFIX, RESERVED_LOG_PREFIX } from '#shared/base/limits.ts';
+import { CLIENT_KEY_BYTES, clientIdOf, needsKey } from '#shared/machine/client-id.ts';
+import { MACHINE_LOG_PREFIX } from '#shared/machine/machines.ts';
+import { requestTag, TAG_BYTES } from '#shared/machine/requests.ts';
+import { isStoreLog } from '#shared/machine/stores.ts';
 import type { Proposals, ProposeStreamHello } from '../gen/synod/v1/proposer.ts';
 import type { OpenSessionRequest, ProposeRequest } from '../gen/synod/v1/proposer_service.ts';
 import { hexOf, ID_BYTES, logName, notBelow, refuse, whole } from './fields.ts';

@@ -1,11 +1,11 @@
 /** Encodes, decodes and validates configurations (R17), for messages and for an acceptor's disk. */
-import { BALLOT_ZERO } from '../../paxos/ballot.ts';
-import { checkMembers, HISTORY_MAX, idOf, quorumOf } from '../../membership/configuration.ts';
-import type { Configuration, ConfigurationMember } from '../../membership/configuration.ts';
-import { NO_MEMBERS } from '../../membership/member-list.ts';
-import type { ClusterMembers } from '../../membership/member-list.ts';
-import { isConfiguration } from '../../membership/successor.ts';
-import type { ConfigurationState } from '../../membership/successor.ts';
+import { BALLOT_ZERO } from '#shared/paxos/ballot.ts';
+import { checkMembers, HISTORY_MAX, idOf, quorumOf } from '#shared/membership/configuration.ts';
+import type { Configuration, ConfigurationMember } from '#shared/membership/configuration.ts';
+import { NO_MEMBERS } from '#shared/membership/member-list.ts';
+import type { ClusterMembers } from '#shared/membership/member-list.ts';
+import { isConfiguration } from '#shared/membership/successor.ts';
+import type { ConfigurationState } from '#shared/membership/successor.ts';
 import { ConfigurationRecord } from '../gen/journal/v1/record.ts';
 import type { ConfigurationMember as WireMember } from '../gen/synod/v1/configuration.ts';
 import { Configuration as WireConfiguration } from '../gen/synod/v1/configuration.ts';

@@ -1,5 +1,5 @@
 /** Injected network faults: their types, validation, wire form and description. */
-import { SynodError } from '../../base/errors.ts';
+import { SynodError } from '#shared/base/errors.ts';
 import type { Fault as WireFault, FaultPeer as WireFaultPeer } from '../gen/synod/v1/fault.ts';
 import { need, readEnum, refuse, whole } from './fields.ts';
 import { ROLES, writeRole } from './header.ts';

@@ -4,13 +4,13 @@
  * Every check throws a SynodError INVALID_ARGUMENT with outcome none: a message that is refused here has changed nothing. The text names
  * the field, the value and the limit. Returned bytes are views of the received frame: copy what you keep.
  */
-import { Batch, bytesEqual } from '../../base/batch.ts';
-import { copyOf } from '../../base/bytes.ts';
-import { SynodError } from '../../base/errors.ts';
-import { LIMITS } from '../../base/limits.ts';
-import { isSoundText } from '../../base/text.ts';
-import { BALLOT_ZERO, INHERITED, CLASSIC, FAST, formatBallot, isFast } from '../../paxos/ballot.ts';
-import type { Ballot } from '../../paxos/ballot.ts';
+import { Batch, bytesEqual } from '#shared/base/batch.ts';
+import { copyOf } from '#shared/base/bytes.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import { LIMITS } from '#shared/base/limits.ts';
+import { isSoundText } from '#shared/base/text.ts';
+import { BALLOT_ZERO, INHERITED, CLASSIC, FAST, formatBallot, isFast } from '#shared/paxos/ballot.ts';
+import type { Ballot } from '#shared/paxos/ballot.ts';
 import { PARTS_MAX, decodeLimited } from '../parts.ts';
 
 /** A ballot in generated messages, both of the network and of the journal. */

@@ -3,9 +3,9 @@
  * journal's VoteRecord. They make up nearly all traffic between members. The generated encoder would copy a batch at
  * every level of nesting, and the generated decoder would convert each number through a BigInt and a string.
  */
-import { copyOf } from '../../base/bytes.ts';
-import { ByteReader, putVarint, skipField, varintSize } from '../../machine/bytes.ts';
-import { sameBallot, type Ballot } from '../../paxos/ballot.ts';
+import { copyOf } from '#shared/base/bytes.ts';
+import { ByteReader, putVarint, skipField, varintSize } from '#shared/machine/bytes.ts';
+import { sameBallot, type Ballot } from '#shared/paxos/ballot.ts';
 import { Resign } from '../gen/synod/v1/acceptor.ts';
 import { Ballot as BallotMessage } from '../gen/synod/v1/common.ts';
 import type { WireBallot } from './fields.ts';

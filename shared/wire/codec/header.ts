@@ -1,5 +1,5 @@
 /** Identifies the caller: the header of every unary request between roles, and of the first frame of every stream (R7). */
-import { SynodError, shortened } from '../../base/errors.ts';
+import { SynodError, shortened } from '#shared/base/errors.ts';
 import type { Header as WireHeader } from '../gen/synod/v1/common.ts';
 import { checkProtocol, PROTOCOL } from '../protocol.ts';
 import { bytesOf, hexOf, INCARNATION_BYTES, member, need, readEnum } from './fields.ts';

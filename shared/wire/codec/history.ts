@@ -1,5 +1,5 @@
 /** Validates History requests, and maps the endings of proposals to their enum values. */
-import { SynodError } from '../../base/errors.ts';
+import { SynodError } from '#shared/base/errors.ts';
 import type { HistoryRequest } from '../gen/synod/v1/proposer_service.ts';
 import { hexOf, ID_BYTES, logName, refuse, whole } from './fields.ts';
 import { readClientHeader } from './header.ts';

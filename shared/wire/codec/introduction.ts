@@ -2,7 +2,7 @@
  * Encodes and decodes what detects a wrong or rolled-back acceptor disk (R5): welcomes, introductions, rosters, and the
  * roster file.
  */
-import { assertNever } from '../../base/assert.ts';
+import { assertNever } from '#shared/base/assert.ts';
 import type {
   Disks,
   Introduction,
@@ -10,8 +10,8 @@ import type {
   Remembered,
   Roster,
   RosterState,
-} from '../../membership/introduction.ts';
-import { disksOf } from '../../membership/introduction.ts';
+} from '#shared/membership/introduction.ts';
+import { disksOf } from '#shared/membership/introduction.ts';
 import type * as wire from '../gen/synod/v1/acceptor.ts';
 import type { IntroduceResponse } from '../gen/synod/v1/acceptor_service.ts';
 import type { Remembered as WireRemembered } from '../gen/synod/v1/common.ts';

@@ -1,8 +1,8 @@
 /** Converts the messages between learners and acceptors to and from the frames of AcceptorService.Follow. */
-import { assertNever } from '../../base/assert.ts';
-import type { Configuration } from '../../membership/configuration.ts';
-import type { Disks, Remembered } from '../../membership/introduction.ts';
-import type { ClusterMembers } from '../../membership/member-list.ts';
+import { assertNever } from '#shared/base/assert.ts';
+import type { Configuration } from '#shared/membership/configuration.ts';
+import type { Disks, Remembered } from '#shared/membership/introduction.ts';
+import type { ClusterMembers } from '#shared/membership/member-list.ts';
 import type {
   Awaited,
   Ended,
@@ -16,7 +16,7 @@ import type {
   TipQuestion,
   ToLearner,
   Votes,
-} from '../../paxos/messages.ts';
+} from '#shared/paxos/messages.ts';
 import { encoded } from '../encoded.ts';
 import type * as wire from '../gen/synod/v1/acceptor.ts';
 import { FollowRequest, FollowResponse } from '../gen/synod/v1/acceptor.ts';

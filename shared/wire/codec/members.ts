@@ -1,9 +1,9 @@
 /** Encodes and validates the list of members (R18), for messages and for an acceptor's disk. */
-import { isStoreLog } from '../../machine/stores.ts';
-import { GROUP_FORM, GROUP_NAME } from '../../membership/groups.ts';
-import type { Placement } from '../../membership/groups.ts';
-import { checkList, MEMBER_ROLES, MEMBERS_MAX, ZONE_FORM, ZONE_NAME } from '../../membership/member-list.ts';
-import type { ClusterMembers, ListedMember, MemberName } from '../../membership/member-list.ts';
+import { isStoreLog } from '#shared/machine/stores.ts';
+import { GROUP_FORM, GROUP_NAME } from '#shared/membership/groups.ts';
+import type { Placement } from '#shared/membership/groups.ts';
+import { checkList, MEMBER_ROLES, MEMBERS_MAX, ZONE_FORM, ZONE_NAME } from '#shared/membership/member-list.ts';
+import type { ClusterMembers, ListedMember, MemberName } from '#shared/membership/member-list.ts';
 import type * as wire from '../gen/synod/v1/members.ts';
 import { logName, member, need, readAddress, refuse, whole } from './fields.ts';
 import { ROLES, writeRole } from './header.ts';

@@ -2,13 +2,13 @@
  * Converts the messages between proposers to and from their wire form, for both streams of PeerService and the unary
  * Finish.
  */
-import { parseReason } from '../../base/reasons.ts';
-import { shortened } from '../../base/errors.ts';
-import { assertNever } from '../../base/assert.ts';
-import { copyOf } from '../../base/bytes.ts';
-import type { Outcome } from '../../base/errors.ts';
-import type { Answer, Chosen, Finish, Forward, Heartbeat, LedLog, PeerMessage, Refused } from '../../paxos/peers.ts';
-import { LED_PAGE } from '../../paxos/peers.ts';
+import { parseReason } from '#shared/base/reasons.ts';
+import { shortened } from '#shared/base/errors.ts';
+import { assertNever } from '#shared/base/assert.ts';
+import { copyOf } from '#shared/base/bytes.ts';
+import type { Outcome } from '#shared/base/errors.ts';
+import type { Answer, Chosen, Finish, Forward, Heartbeat, LedLog, PeerMessage, Refused } from '#shared/paxos/peers.ts';
+import { LED_PAGE } from '#shared/paxos/peers.ts';
 import type * as wire from '../gen/synod/v1/peer.ts';
 import { ForwardingRequest } from '../gen/synod/v1/peer_service.ts';
 import { codeNumber, codeOf } from '../status.ts';

@@ -1,5 +1,5 @@
 /** Encodes and decodes a proposal's progress events, which are sent to clients and between proposers. */
-import type { Progress } from '../../paxos/peers.ts';
+import type { Progress } from '#shared/paxos/peers.ts';
 import type * as wire from '../gen/synod/v1/proposer.ts';
 import { ProgressKind } from '../gen/synod/v1/proposer.ts';
 import { member, readBallot, refuse, whole, writeBallot } from './fields.ts';

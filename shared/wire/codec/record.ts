@@ -4,9 +4,9 @@
  * The journal has already verified its checksums, so an entry that cannot be decoded means a faulty disk or a newer
  * program. Decoding then throws DATA_LOSS; an entry is never skipped.
  */
-import { assertNever } from '../../base/assert.ts';
-import { SynodError } from '../../base/errors.ts';
-import type { AcceptorRecord } from '../../paxos/messages.ts';
+import { assertNever } from '#shared/base/assert.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import type { AcceptorRecord } from '#shared/paxos/messages.ts';
 import type * as disk from '../gen/journal/v1/record.ts';
 import { AcceptorRecord as DiskRecord } from '../gen/journal/v1/record.ts';
 import { LOG_STATES } from './acceptor.ts';

@@ -2,12 +2,12 @@
  * Encodes and validates the messages of ConfigurationService, with which acceptors move from one configuration to the
  * next (R17).
  */
-import type { Configuration } from '../../membership/configuration.ts';
-import type { ClusterMembers, MemberName } from '../../membership/member-list.ts';
-import { isConfiguration } from '../../membership/successor.ts';
-import type { Register, Successor } from '../../membership/successor.ts';
-import type { Promised, RecordedLearner } from '../../paxos/messages.ts';
-import { shortened } from '../../base/errors.ts';
+import type { Configuration } from '#shared/membership/configuration.ts';
+import type { ClusterMembers, MemberName } from '#shared/membership/member-list.ts';
+import { isConfiguration } from '#shared/membership/successor.ts';
+import type { Register, Successor } from '#shared/membership/successor.ts';
+import type { Promised, RecordedLearner } from '#shared/paxos/messages.ts';
+import { shortened } from '#shared/base/errors.ts';
 import type * as wire from '../gen/synod/v1/configuration_service.ts';
 import { readPromised, writePromised } from './acceptor.ts';
 import { readConfiguration, readHistory, writeConfiguration } from './configuration.ts';

@@ -1,7 +1,7 @@
 /** Trace events (proto/synod/v1/trace.proto): plain data, and their form on the wire. */
-import type { Ballot } from '../../paxos/ballot.ts';
-import type { Phase, Protocol } from '../../paxos/notes.ts';
-import type { Outcome } from '../../base/errors.ts';
+import type { Ballot } from '#shared/paxos/ballot.ts';
+import type { Phase, Protocol } from '#shared/paxos/notes.ts';
+import type { Outcome } from '#shared/base/errors.ts';
 import type { TraceEvent as WireEvent, TraceProposal as WireProposal, TraceVotes } from '../gen/synod/v1/trace.ts';
 import type { TraceServiceFollowRequest, TraceStep as WireStep } from '../gen/synod/v1/trace_service.ts';
 import { bytesOf, hexOf, ID_BYTES, logName, need, NOTHING, readBallot, readEnum, refuse, whole } from './fields.ts';

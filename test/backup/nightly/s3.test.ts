@@ -11,9 +11,9 @@ import {
   PutObjectLockConfigurationCommand,
 } from '@aws-sdk/client-s3';
 import { afterAll, afterEach, beforeAll, describe, expect, test } from '@jest/globals';
-import { openTarget } from '../../../shared/backup/target.ts';
-import type { Target } from '../../../shared/backup/target.ts';
-import { PART_BYTES } from '../../../shared/backup/targets/s3.ts';
+import { openTarget } from '#shared/backup/target.ts';
+import type { Target } from '#shared/backup/target.ts';
+import { PART_BYTES } from '#shared/backup/targets/s3.ts';
 import { built, eventually, Harness, main, ROOT, runToEnd, scratch } from '../../support/cluster.ts';
 import { freePorts } from '../../support/ports.ts';
 import { bytesOf, testTarget } from '../../support/targets.ts';

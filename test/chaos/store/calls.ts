@@ -1,13 +1,13 @@
 /** Sends gRPC calls to the store at one learner, and classifies the responses for the history. */
-import { errorReader, messagesOf } from '../../../shared/client/errors.ts';
-import { ClientError } from '../../../shared/client/index.ts';
-import { securedBy } from '../../../shared/client/tls.ts';
-import { connect } from '../../../shared/rpc/connection.ts';
-import type { Connection } from '../../../shared/rpc/connection.ts';
-import type { CallTuning } from '../../../shared/rpc/tuning.ts';
-import { LockService } from '../../../shared/wire/gen-store/etcd/lock.ts';
-import { KVService, LeaseService } from '../../../shared/wire/gen-store/etcd/rpc.ts';
-import type { LeaseKeepAliveResponse, ResponseHeader } from '../../../shared/wire/gen-store/etcd/rpc.ts';
+import { errorReader, messagesOf } from '#shared/client/errors.ts';
+import { ClientError } from '#shared/client/index.ts';
+import { securedBy } from '#shared/client/tls.ts';
+import { connect } from '#shared/rpc/connection.ts';
+import type { Connection } from '#shared/rpc/connection.ts';
+import type { CallTuning } from '#shared/rpc/tuning.ts';
+import { LockService } from '#shared/wire/gen-store/etcd/lock.ts';
+import { KVService, LeaseService } from '#shared/wire/gen-store/etcd/rpc.ts';
+import type { LeaseKeepAliveResponse, ResponseHeader } from '#shared/wire/gen-store/etcd/rpc.ts';
 import type { StoreRequest, StoreResponse, CallResult } from '../../linear/store/history.ts';
 import type { Crew, Member } from '../crew.ts';
 

@@ -3,9 +3,9 @@
  * learner.
  */
 import type { ClientDuplexStream } from '@grpc/grpc-js';
-import { WatchCreateRequest, WatchService } from '../../../shared/wire/gen-store/etcd/rpc.ts';
-import type { WatchRequest, WatchResponse } from '../../../shared/wire/gen-store/etcd/rpc.ts';
-import { Event_EventType } from '../../../shared/wire/gen-store/etcd/kv.ts';
+import { WatchCreateRequest, WatchService } from '#shared/wire/gen-store/etcd/rpc.ts';
+import type { WatchRequest, WatchResponse } from '#shared/wire/gen-store/etcd/rpc.ts';
+import { Event_EventType } from '#shared/wire/gen-store/etcd/kv.ts';
 import type { StoreHistory, WatchHistory } from '../../linear/store/history.ts';
 import { text } from '../../linear/store/model.ts';
 import type { Change } from '../../linear/store/model.ts';

@@ -3,9 +3,9 @@
  * conflict, hold leases, compete for a lock, and watch at one or at changing learners. Every response is recorded.
  */
 import { setMaxListeners } from 'node:events';
-import { SynodError, messageOf } from '../../../shared/base/errors.ts';
-import type { Connection } from '../../../shared/rpc/connection.ts';
-import { LeaseService, MaintenanceService } from '../../../shared/wire/gen-store/etcd/rpc.ts';
+import { SynodError, messageOf } from '#shared/base/errors.ts';
+import type { Connection } from '#shared/rpc/connection.ts';
+import { LeaseService, MaintenanceService } from '#shared/wire/gen-store/etcd/rpc.ts';
 import { drawCall, KEYS } from '../../linear/store/calls.ts';
 import type { StoreCall } from '../../linear/store/calls.ts';
 import { newStoreHistory } from '../../linear/store/history.ts';

@@ -14,12 +14,12 @@ import { Members } from '../../../services/local/embedded/members.ts';
 import { MemoryDisk } from '../../../services/local/embedded/memory-disk.ts';
 import { FaultyCluster } from '../../../services/local/embedded/test-cluster.ts';
 import type { MemberName } from '../../../services/local/embedded/test-types.ts';
-import type { SynodClient } from '../../../shared/client/index.ts';
-import { clientHeader } from '../../../shared/client/client.ts';
-import { parseEndpoints } from '../../../shared/ops/endpoints.ts';
-import { ask } from '../../../shared/ops/reach.ts';
-import { LearnerServiceService } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
-import type { Fault } from '../../../shared/wire/codec/fault.ts';
+import type { SynodClient } from '#shared/client/index.ts';
+import { clientHeader } from '#shared/client/client.ts';
+import { parseEndpoints } from '#shared/ops/endpoints.ts';
+import { ask } from '#shared/ops/reach.ts';
+import { LearnerServiceService } from '#shared/wire/gen/synod/v1/learner_service.ts';
+import type { Fault } from '#shared/wire/codec/fault.ts';
 import { eventually } from '../../support/cluster.ts';
 import {
   appears,

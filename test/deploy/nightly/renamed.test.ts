@@ -6,7 +6,7 @@ import { expect, test } from '@jest/globals';
 import type { IStatefulSet } from 'kubernetes-models/apps/v1';
 import type { INetworkPolicy } from 'kubernetes-models/networking.k8s.io/v1';
 import type { IService } from 'kubernetes-models/v1';
-import { ACCEPTORS_MAX } from '../../../shared/paxos/quorum/quorum.ts';
+import { ACCEPTORS_MAX } from '#shared/paxos/quorum/quorum.ts';
 import { wrongAddresses } from '../addresses.ts';
 import { ROLES } from '../edges.ts';
 import { copyOfProduction, kustomizeThat, nameOf, parseObjects, rendering, statefulSet } from '../kustomize.ts';

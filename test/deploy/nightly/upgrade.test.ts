@@ -5,7 +5,7 @@
 import { chmodSync, mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
-import { PROTOCOL } from '../../../shared/wire/protocol.ts';
+import { PROTOCOL } from '#shared/wire/protocol.ts';
 import { eventually, ROOT, scratch } from '../../support/cluster.ts';
 import { describeWith } from '../../support/examples.ts';
 import { buildWith, UNNUMBERED } from '../../upgrade/other-build.ts';

@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, jest, test } from '@jest/globals';
 import { filesFor, tlsVariables } from '../../../services/local/certificates.ts';
 import { claimPortBase } from '../../../services/local/layout.ts';
-import { shellText } from '../../../shared/ops/text.ts';
+import { shellText } from '#shared/ops/text.ts';
 import { Harness, ROOT, built, eventually, main, runToEnd, scratch, synodctl } from '../../support/cluster.ts';
 import type { Ended } from '../../support/cluster.ts';
 

@@ -4,12 +4,12 @@
  */
 import { randomBytes } from 'node:crypto';
 import { afterAll, beforeAll, beforeEach, describe, expect, jest, test } from '@jest/globals';
-import { SynodError } from '../../../shared/base/errors.ts';
-import { clientHeader } from '../../../shared/client/client.ts';
-import { connect } from '../../../shared/client/index.ts';
-import { Protocol } from '../../../shared/wire/gen/synod/v1/proposer.ts';
-import { ProposerServiceService } from '../../../shared/wire/gen/synod/v1/proposer_service.ts';
-import type { ProposeResponse } from '../../../shared/wire/gen/synod/v1/proposer_service.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import { clientHeader } from '#shared/client/client.ts';
+import { connect } from '#shared/client/index.ts';
+import { Protocol } from '#shared/wire/gen/synod/v1/proposer.ts';
+import { ProposerServiceService } from '#shared/wire/gen/synod/v1/proposer_service.ts';
+import type { ProposeResponse } from '#shared/wire/gen/synod/v1/proposer_service.ts';
 import { Harness, built, eventually } from '../../support/cluster.ts';
 import { Load, audit, readAll } from '../../support/load.ts';
 

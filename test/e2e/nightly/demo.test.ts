@@ -8,7 +8,7 @@ import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, jest, test } from '@jest/globals';
-import { faults } from '../../../shared/client/faults.ts';
+import { faults } from '#shared/client/faults.ts';
 import { Harness, ROOT, built, eventually, main, runToEnd } from '../../support/cluster.ts';
 import type { Ended } from '../../support/cluster.ts';
 

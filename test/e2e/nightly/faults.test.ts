@@ -5,8 +5,8 @@
  */
 import { afterAll, beforeAll, beforeEach, describe, expect, jest, test } from '@jest/globals';
 import { processIo } from '../../../services/cli/io.ts';
-import { clientHeader } from '../../../shared/client/client.ts';
-import { LearnerServiceService } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
+import { clientHeader } from '#shared/client/client.ts';
+import { LearnerServiceService } from '#shared/wire/gen/synod/v1/learner_service.ts';
 import { synodctl as inProcess } from '../../support/synodctl.ts';
 import { Harness, built, eventually, synodctl } from '../../support/cluster.ts';
 import type { Ended } from '../../support/cluster.ts';

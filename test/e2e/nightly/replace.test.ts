@@ -2,10 +2,10 @@
 import { readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
-import { clientHeader } from '../../../shared/client/client.ts';
-import { connect } from '../../../shared/client/index.ts';
-import { ConfigurationServiceService as Service } from '../../../shared/wire/gen/synod/v1/configuration_service.ts';
-import type { GetResponse } from '../../../shared/wire/gen/synod/v1/configuration_service.ts';
+import { clientHeader } from '#shared/client/client.ts';
+import { connect } from '#shared/client/index.ts';
+import { ConfigurationServiceService as Service } from '#shared/wire/gen/synod/v1/configuration_service.ts';
+import type { GetResponse } from '#shared/wire/gen/synod/v1/configuration_service.ts';
 import { built, eventually, Harness, synodctl } from '../../support/cluster.ts';
 import { audit, Load } from '../../support/load.ts';
 

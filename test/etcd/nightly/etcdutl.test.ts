@@ -5,8 +5,8 @@
 import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
-import type { StoreClient } from '../../../shared/client/store/client.ts';
-import * as rpc from '../../../shared/wire/gen-store/etcd/rpc.ts';
+import type { StoreClient } from '#shared/client/store/client.ts';
+import * as rpc from '#shared/wire/gen-store/etcd/rpc.ts';
 import { scratch } from '../../support/cluster.ts';
 import { buildEtcd, buildEtcdutl, Etcd, etcdTools } from '../../support/etcd.ts';
 import type { Programs } from '../../support/etcd.ts';

@@ -5,7 +5,7 @@
 import { spawnSync } from 'node:child_process';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, jest, test } from '@jest/globals';
-import { listens } from '../../../shared/rpc/listens.ts';
+import { listens } from '#shared/rpc/listens.ts';
 import { built, Harness, scratch } from '../../support/cluster.ts';
 import { describeWith } from '../../support/examples.ts';
 import { freePorts } from '../../support/ports.ts';

@@ -5,7 +5,7 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { afterAll, beforeAll, expect, jest, test } from '@jest/globals';
-import { AuthService } from '../../../shared/wire/gen-store/etcd/rpc.ts';
+import { AuthService } from '#shared/wire/gen-store/etcd/rpc.ts';
 import { scratch } from '../../support/cluster.ts';
 import { Peer } from '../../support/etcd-peer.ts';
 import { buildEtcd, Etcd, etcdTools } from '../../support/etcd.ts';

@@ -5,14 +5,14 @@
 import { once } from 'node:events';
 import { createServer } from 'node:net';
 import { afterAll, beforeAll, expect, jest, test } from '@jest/globals';
-import { STORES_LOG } from '../../../shared/machine/machines.ts';
+import { STORES_LOG } from '#shared/machine/machines.ts';
 import {
   ClusterService,
   KVService,
   PutRequest,
   RangeRequest,
   WatchCreateRequest,
-} from '../../../shared/wire/gen-store/etcd/rpc.ts';
+} from '#shared/wire/gen-store/etcd/rpc.ts';
 import { built, eventually, Harness, main, synodctl } from '../../support/cluster.ts';
 import { utf8 } from '../../support/store.ts';
 import { Peer } from '../../support/etcd-peer.ts';

@@ -10,7 +10,7 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
-import { listens } from '../../../shared/rpc/listens.ts';
+import { listens } from '#shared/rpc/listens.ts';
 import { built, Harness, ROOT } from '../../support/cluster.ts';
 import { started } from '../../support/examples.ts';
 import { synodctl } from '../../support/synodctl.ts';

@@ -5,8 +5,8 @@
 import { readFileSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
-import { connect } from '../../../shared/client/index.ts';
-import type { SynodClient } from '../../../shared/client/index.ts';
+import { connect } from '#shared/client/index.ts';
+import type { SynodClient } from '#shared/client/index.ts';
 import { Harness, ROOT, built } from '../../support/cluster.ts';
 import { Recipe } from '../recipe.ts';
 import type { Changes, Edit } from '../recipe.ts';

@@ -5,10 +5,10 @@
  */
 import { afterEach, describe, expect, test } from '@jest/globals';
 import { keptBecause } from '../../../services/acceptor/grpc/status.ts';
-import { AcceptorServiceService as Service } from '../../../shared/wire/gen/synod/v1/acceptor_service.ts';
-import { raw } from '../../../shared/wire/raw.ts';
-import { FAST } from '../../../shared/paxos/ballot.ts';
-import { writeHeader } from '../../../shared/wire/codec/header.ts';
+import { AcceptorServiceService as Service } from '#shared/wire/gen/synod/v1/acceptor_service.ts';
+import { raw } from '#shared/wire/raw.ts';
+import { FAST } from '#shared/paxos/ballot.ts';
+import { writeHeader } from '#shared/wire/codec/header.ts';
 import { MemoryDisk } from '../../../services/local/embedded/memory-disk.ts';
 import { until } from '../../support/until.ts';
 import {

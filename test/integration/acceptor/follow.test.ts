@@ -4,7 +4,7 @@
  * Method: real servers and clients on loopback; a slow learner stops reading.
  */
 import { afterEach, expect, test } from '@jest/globals';
-import type { ToLearnerOrTip } from '../../../shared/wire/codec/learner.ts';
+import type { ToLearnerOrTip } from '#shared/wire/codec/learner.ts';
 import { until } from '../../support/until.ts';
 import {
   accept,

@@ -1,7 +1,7 @@
 /** Goal: a learner that is ahead makes acceptors pause (R17). Method: real acceptors on loopback. */
 import { afterEach, expect, test } from '@jest/globals';
-import type { Configuration } from '../../../shared/membership/configuration.ts';
-import { ConfigurationFinder } from '../../../shared/host/discovery/configuration-finder.ts';
+import type { Configuration } from '#shared/membership/configuration.ts';
+import { ConfigurationFinder } from '#shared/host/discovery/configuration-finder.ts';
 import { freePorts } from '../../support/ports.ts';
 import { until } from '../../support/until.ts';
 import { firstOf } from '../../support/configurations.ts';

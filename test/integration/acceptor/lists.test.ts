@@ -4,12 +4,12 @@
  */
 import { afterEach, describe, expect, test } from '@jest/globals';
 import type { AcceptorConfig } from '../../../services/acceptor/config.ts';
-import type { Introduction } from '../../../shared/membership/introduction.ts';
-import { configurationId } from '../../../shared/host/configuration.ts';
-import { writeHeader } from '../../../shared/wire/codec/header.ts';
-import type { Header } from '../../../shared/wire/codec/header.ts';
-import { readIntroduceResponse, writeIntroduction } from '../../../shared/wire/codec/introduction.ts';
-import { AcceptorServiceService } from '../../../shared/wire/gen/synod/v1/acceptor_service.ts';
+import type { Introduction } from '#shared/membership/introduction.ts';
+import { configurationId } from '#shared/host/configuration.ts';
+import { writeHeader } from '#shared/wire/codec/header.ts';
+import type { Header } from '#shared/wire/codec/header.ts';
+import { readIntroduceResponse, writeIntroduction } from '#shared/wire/codec/introduction.ts';
+import { AcceptorServiceService } from '#shared/wire/gen/synod/v1/acceptor_service.ts';
 import { MemoryDisk } from '../../../services/local/embedded/memory-disk.ts';
 import { freePorts } from '../../support/ports.ts';
 import { until } from '../../support/until.ts';

@@ -1,9 +1,9 @@
 /** Goal: an operator changes the list of members, and every role follows it (R18). Method: a whole cluster over real gRPC in one process. */
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
-import { listedIds } from '../../../shared/membership/member-list.ts';
-import { Role } from '../../../shared/wire/gen/synod/v1/common.ts';
-import { ConfigurationServiceService } from '../../../shared/wire/gen/synod/v1/configuration_service.ts';
-import { LearnerServiceService } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
+import { listedIds } from '#shared/membership/member-list.ts';
+import { Role } from '#shared/wire/gen/synod/v1/common.ts';
+import { ConfigurationServiceService } from '#shared/wire/gen/synod/v1/configuration_service.ts';
+import { LearnerServiceService } from '#shared/wire/gen/synod/v1/learner_service.ts';
 import { cleanUp, follow, LEARNER_DISK, to } from '../../support/grpc-acceptors.ts';
 import { freePorts } from '../../support/ports.ts';
 import { InProcessCluster } from '../../support/proposer.ts';

@@ -5,20 +5,14 @@ import type { sendUnaryData, ServerUnaryCall } from '@grpc/grpc-js';
 import { afterEach, expect, test } from '@jest/globals';
 import { objectionsTo } from '../../../services/acceptor/grpc/reach.ts';
 import type { Succession } from '../../../services/acceptor/reconfiguration/changes.ts';
-import { firstConfiguration } from '../../../shared/membership/configuration.ts';
-import type { Configuration } from '../../../shared/membership/configuration.ts';
-import { realClock } from '../../../shared/process/clock.ts';
-import { Faults } from '../../../shared/rpc/faults/faults.ts';
-import { MembershipSecret } from '../../../shared/rpc/membership-secret.ts';
-import { Link, Role } from '../../../shared/wire/gen/synod/v1/common.ts';
-import {
-  ProposerServiceService,
-  ProposerServiceStatusResponse,
-} from '../../../shared/wire/gen/synod/v1/proposer_service.ts';
-import {
-  LearnerServiceService,
-  LearnerServiceStatusResponse,
-} from '../../../shared/wire/gen/synod/v1/learner_service.ts';
+import { firstConfiguration } from '#shared/membership/configuration.ts';
+import type { Configuration } from '#shared/membership/configuration.ts';
+import { realClock } from '#shared/process/clock.ts';
+import { Faults } from '#shared/rpc/faults/faults.ts';
+import { MembershipSecret } from '#shared/rpc/membership-secret.ts';
+import { Link, Role } from '#shared/wire/gen/synod/v1/common.ts';
+import { ProposerServiceService, ProposerServiceStatusResponse } from '#shared/wire/gen/synod/v1/proposer_service.ts';
+import { LearnerServiceService, LearnerServiceStatusResponse } from '#shared/wire/gen/synod/v1/learner_service.ts';
 import { messageOf } from '../../support/message.ts';
 import { silentLog } from '../../support/silent-log.ts';
 import { SECRET } from '../../support/secret.ts';

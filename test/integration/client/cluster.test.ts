@@ -6,13 +6,13 @@ import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, expect, test } from '@jest/globals';
 import type { Io } from '../../../services/cli/io.ts';
 import { run } from '../../../services/cli/program.ts';
-import { clientHeader } from '../../../shared/client/client.ts';
-import { messagesOf } from '../../../shared/client/errors.ts';
-import { withFirstCluster } from '../../../shared/client/first-cluster.ts';
-import { connect } from '../../../shared/client/index.ts';
-import type { SynodClient } from '../../../shared/client/index.ts';
-import { connect as connectTo } from '../../../shared/rpc/connection.ts';
-import { LearnerServiceService } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
+import { clientHeader } from '#shared/client/client.ts';
+import { messagesOf } from '#shared/client/errors.ts';
+import { withFirstCluster } from '#shared/client/first-cluster.ts';
+import { connect } from '#shared/client/index.ts';
+import type { SynodClient } from '#shared/client/index.ts';
+import { connect as connectTo } from '#shared/rpc/connection.ts';
+import { LearnerServiceService } from '#shared/wire/gen/synod/v1/learner_service.ts';
 import { InProcessCluster } from '../../support/proposer.ts';
 
 const REFUSED = {

@@ -6,7 +6,7 @@ import { expect, jest, test } from '@jest/globals';
 import { once } from 'node:events';
 import { createConnection, createServer } from 'node:net';
 import type { AddressInfo, Socket } from 'node:net';
-import { connect } from '../../../shared/client/index.ts';
+import { connect } from '#shared/client/index.ts';
 import { FakeLog, fakeProposer } from '../../support/fake-roles.ts';
 
 test('a proposer that stands still for 2.5 s gets a value once, over the same connection', async () => {

@@ -4,9 +4,9 @@ import { z } from 'zod';
 import { startTestCluster } from '../../../services/local/embedded/testing.ts';
 import type { TestCluster } from '../../../services/local/embedded/testing.ts';
 import { claimPortBase } from '../../../services/local/layout.ts';
-import { connect } from '../../../shared/client/index.ts';
-import type { SynodClient } from '../../../shared/client/index.ts';
-import { defineMachine } from '../../../shared/client/machine/index.ts';
+import { connect } from '#shared/client/index.ts';
+import type { SynodClient } from '#shared/client/index.ts';
+import { defineMachine } from '#shared/client/machine/index.ts';
 import { until } from '../../support/until.ts';
 
 const PATIENT = { timeoutMs: 120_000 };

@@ -5,12 +5,12 @@ import type { AddressInfo, Socket } from 'node:net';
 import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals';
 import { contextOf } from '../../../services/cli/context.ts';
 import type { Io } from '../../../services/cli/io.ts';
-import { GrpcServer } from '../../../shared/rpc/server/server.ts';
-import { findEndpoints } from '../../../shared/ops/endpoints.ts';
-import type { DnsName } from '../../../shared/process/config/values.ts';
-import { listens, responds } from '../../../shared/rpc/listens.ts';
-import { NoAnswer } from '../../../shared/host/discovery/directory.ts';
-import { DnsLookup } from '../../../shared/host/discovery/dns-lookup.ts';
+import { GrpcServer } from '#shared/rpc/server/server.ts';
+import { findEndpoints } from '#shared/ops/endpoints.ts';
+import type { DnsName } from '#shared/process/config/values.ts';
+import { listens, responds } from '#shared/rpc/listens.ts';
+import { NoAnswer } from '#shared/host/discovery/directory.ts';
+import { DnsLookup } from '#shared/host/discovery/dns-lookup.ts';
 import { makeCertificate } from '../../support/localhost-certificate.ts';
 import { DnsServer } from '../../support/dns-server.ts';
 

@@ -4,7 +4,7 @@
  */
 import { connect, createServer } from 'node:net';
 import { afterEach, beforeEach, expect, jest, test } from '@jest/globals';
-import { Member } from '../../../shared/host/member.ts';
+import { Member } from '#shared/host/member.ts';
 import { CachedNames } from '../../support/cached-names.ts';
 import { InProcessCluster } from '../../support/proposer.ts';
 import { until } from '../../support/until.ts';

@@ -1,8 +1,8 @@
 /** Goal: a learner that is catching up sends the clients of a store on, if there is another learner. Method: fake acceptors hold slots back. */
 import { afterEach, expect, jest, test } from '@jest/globals';
 import { CatchingUp } from '../../../services/learner/etcd/catching-up.ts';
-import { DEFAULT_TIMING } from '../../../shared/base/timing.ts';
-import { storeLog } from '../../../shared/kv/log.ts';
+import { DEFAULT_TIMING } from '#shared/base/timing.ts';
+import { storeLog } from '#shared/kv/log.ts';
 import { noOp, LearnerCluster } from '../../support/learner.ts';
 import { until } from '../../support/until.ts';
 

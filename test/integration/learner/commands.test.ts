@@ -1,7 +1,7 @@
 /** Goal: a learner's commands take effect once through the loss of each proposer (R12). Method: a cluster with real gRPC in one process. */
 import { afterEach, expect, test } from '@jest/globals';
-import { decodeJson, encodeJson } from '../../../shared/machine/json.ts';
-import { machineLog } from '../../../shared/machine/machines.ts';
+import { decodeJson, encodeJson } from '#shared/machine/json.ts';
+import { machineLog } from '#shared/machine/machines.ts';
 import { InProcessCluster } from '../../support/proposer.ts';
 
 let cluster: InProcessCluster;

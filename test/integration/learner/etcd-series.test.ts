@@ -1,7 +1,7 @@
 /** Goal: the series that etcd's dashboards read say what has happened. Method: a cluster with real gRPC in one process. */
 import { afterEach, expect, test } from '@jest/globals';
 import { InProcessCluster } from '../../support/proposer.ts';
-import { storeLog } from '../../../shared/kv/log.ts';
+import { storeLog } from '#shared/kv/log.ts';
 import { until } from '../../support/until.ts';
 
 let cluster: InProcessCluster;

@@ -5,16 +5,16 @@
  */
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
 import type { ClientReadableStream } from '@grpc/grpc-js';
-import { SynodError } from '../../../shared/base/errors.ts';
-import { LIMITS } from '../../../shared/base/limits.ts';
-import { configurationId } from '../../../shared/host/configuration.ts';
-import { writeHeader } from '../../../shared/wire/codec/header.ts';
-import type { Header as WireHeader } from '../../../shared/wire/gen/synod/v1/common.ts';
-import type { Connection } from '../../../shared/rpc/connection.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import { LIMITS } from '#shared/base/limits.ts';
+import { configurationId } from '#shared/host/configuration.ts';
+import { writeHeader } from '#shared/wire/codec/header.ts';
+import type { Header as WireHeader } from '#shared/wire/gen/synod/v1/common.ts';
+import type { Connection } from '#shared/rpc/connection.ts';
 import type { RunningLearner } from '../../../services/learner/grpc/start.ts';
-import { Sessions } from '../../../shared/machine/sessions.ts';
-import { LearnerServiceService as service } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
-import type { ReadRequest, SubscribeResponse } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
+import { Sessions } from '#shared/machine/sessions.ts';
+import { LearnerServiceService as service } from '#shared/wire/gen/synod/v1/learner_service.ts';
+import type { ReadRequest, SubscribeResponse } from '#shared/wire/gen/synod/v1/learner_service.ts';
 import { CLIENT, LearnerCluster, command, noOp, open } from '../../support/learner.ts';
 import { MemoryDisk, openMemoryReplica } from '../../../services/local/embedded/memory-replica.ts';
 import { refusal, refusalSaying } from '../../support/refusal.ts';

@@ -4,8 +4,8 @@
  * Method: real gRPC in one process; acceptors that drop questions; a clock that is moved by hand.
  */
 import { afterEach, expect, test } from '@jest/globals';
-import { encodeEntry } from '../../../shared/machine/entry.ts';
-import { LearnerServiceService } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
+import { encodeEntry } from '#shared/machine/entry.ts';
+import { LearnerServiceService } from '#shared/wire/gen/synod/v1/learner_service.ts';
 import { LearnerCluster } from '../../support/learner.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 

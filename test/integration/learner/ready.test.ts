@@ -5,8 +5,8 @@
 import { afterEach, expect, jest, test } from '@jest/globals';
 import type { RunningLearner } from '../../../services/learner/grpc/start.ts';
 import { Comparison } from '../../../services/learner/compare/comparison.ts';
-import { writeHeader } from '../../../shared/wire/codec/header.ts';
-import { LearnerServiceService as service } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
+import { writeHeader } from '#shared/wire/codec/header.ts';
+import { LearnerServiceService as service } from '#shared/wire/gen/synod/v1/learner_service.ts';
 import { DnsServer } from '../../support/dns-server.ts';
 import { LearnerCluster, noOp, open } from '../../support/learner.ts';
 import { ManualClock } from '../../support/manual-clock.ts';

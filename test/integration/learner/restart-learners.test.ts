@@ -2,7 +2,7 @@
 import { afterEach, expect, test } from '@jest/globals';
 import type { Io } from '../../../services/cli/io.ts';
 import { run } from '../../../services/cli/program.ts';
-import { listedIds } from '../../../shared/membership/member-list.ts';
+import { listedIds } from '#shared/membership/member-list.ts';
 import { cleanUp, follow, to } from '../../support/grpc-acceptors.ts';
 import { InProcessCluster } from '../../support/proposer.ts';
 import { until } from '../../support/until.ts';

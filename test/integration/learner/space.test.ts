@@ -2,7 +2,7 @@
 import { statSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
-import { sleep } from '../../../shared/base/retry.ts';
+import { sleep } from '#shared/base/retry.ts';
 import { InProcessCluster } from '../../support/proposer.ts';
 import { until } from '../../support/until.ts';
 

@@ -17,7 +17,7 @@ import type { ConnectionOptions, TLSSocket } from 'node:tls';
 import { credentials } from '@grpc/grpc-js';
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
 import { service as HEALTH } from 'grpc-health-check';
-import { serialsInCrl } from '../../../shared/rpc/tls/crl.ts';
+import { serialsInCrl } from '#shared/rpc/tls/crl.ts';
 import { grpcClient } from '../../support/grpc-client.ts';
 import { getPage } from '../../support/page.ts';
 import { freePorts } from '../../support/ports.ts';

@@ -1,7 +1,7 @@
 /** A member that ends inside a process that goes on leaves nothing that keeps this process alive. */
 import { expect, test } from '@jest/globals';
 import { RunClock } from '../../../services/local/embedded/run-clock.ts';
-import { Faults } from '../../../shared/rpc/faults/faults.ts';
+import { Faults } from '#shared/rpc/faults/faults.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 import { silentLog } from '../../support/silent-log.ts';
 

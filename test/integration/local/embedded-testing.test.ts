@@ -2,11 +2,11 @@
 import { afterAll, afterEach, beforeAll, describe, expect, jest, test } from '@jest/globals';
 import { startTestCluster } from '../../../services/local/embedded/testing.ts';
 import type { MemberName, TestCluster } from '../../../services/local/embedded/testing.ts';
-import { messageOf } from '../../../shared/base/errors.ts';
-import type { SynodClient } from '../../../shared/client/index.ts';
-import { renewOn } from '../../../shared/client/store/renewals.ts';
-import { connect } from '../../../shared/rpc/connection.ts';
-import { LeaseService } from '../../../shared/wire/gen-store/etcd/rpc.ts';
+import { messageOf } from '#shared/base/errors.ts';
+import type { SynodClient } from '#shared/client/index.ts';
+import { renewOn } from '#shared/client/store/renewals.ts';
+import { connect } from '#shared/rpc/connection.ts';
+import { LeaseService } from '#shared/wire/gen-store/etcd/rpc.ts';
 import { untilKnown } from '../../support/refusal.ts';
 import { until } from '../../support/until.ts';
 

@@ -4,17 +4,17 @@
  */
 import { afterAll, afterEach, beforeAll, describe, expect, test } from '@jest/globals';
 import type { ServiceError } from '@grpc/grpc-js';
-import type { SynodError } from '../../../shared/base/errors.ts';
-import { connect } from '../../../shared/client/index.ts';
-import type { Progress, SynodClient } from '../../../shared/client/index.ts';
-import type { Activity } from '../../../shared/wire/gen/synod/v1/common.ts';
-import type { ProposalRecord } from '../../../shared/wire/gen/synod/v1/history.ts';
-import { ProposerServiceService as Service } from '../../../shared/wire/gen/synod/v1/proposer_service.ts';
+import type { SynodError } from '#shared/base/errors.ts';
+import { connect } from '#shared/client/index.ts';
+import type { Progress, SynodClient } from '#shared/client/index.ts';
+import type { Activity } from '#shared/wire/gen/synod/v1/common.ts';
+import type { ProposalRecord } from '#shared/wire/gen/synod/v1/history.ts';
+import { ProposerServiceService as Service } from '#shared/wire/gen/synod/v1/proposer_service.ts';
 import type {
   HistoryRequest,
   HistoryResponse,
   ProposeWithProgressResponse,
-} from '../../../shared/wire/gen/synod/v1/proposer_service.ts';
+} from '#shared/wire/gen/synod/v1/proposer_service.ts';
 import { CLIENT, InProcessCluster, request } from '../../support/proposer.ts';
 import { refusal } from '../../support/refusal.ts';
 import { until } from '../../support/until.ts';

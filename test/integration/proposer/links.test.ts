@@ -4,18 +4,18 @@
  * Method: real gRPC in one process; configurations with planted mistakes; every wait is for a condition.
  */
 import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals';
-import type { SynodError } from '../../../shared/base/errors.ts';
-import { firstLeader } from '../../../shared/paxos/hash.ts';
-import { ConfigError, loadConfig } from '../../../shared/process/config/load.ts';
-import { Member } from '../../../shared/host/member.ts';
+import type { SynodError } from '#shared/base/errors.ts';
+import { firstLeader } from '#shared/paxos/hash.ts';
+import { ConfigError, loadConfig } from '#shared/process/config/load.ts';
+import { Member } from '#shared/host/member.ts';
 import { proposerSettings } from '../../../services/proposer/config.ts';
-import { encodePeerHello } from '../../../shared/wire/codec/peers.ts';
-import type { Header } from '../../../shared/wire/codec/header.ts';
-import { writeHeader } from '../../../shared/wire/codec/header.ts';
-import { PeerServiceService } from '../../../shared/wire/gen/synod/v1/peer_service.ts';
-import { ProposerServiceService } from '../../../shared/wire/gen/synod/v1/proposer_service.ts';
-import type { ProposeStreamResponse } from '../../../shared/wire/gen/synod/v1/proposer_service.ts';
-import { raw } from '../../../shared/wire/raw.ts';
+import { encodePeerHello } from '#shared/wire/codec/peers.ts';
+import type { Header } from '#shared/wire/codec/header.ts';
+import { writeHeader } from '#shared/wire/codec/header.ts';
+import { PeerServiceService } from '#shared/wire/gen/synod/v1/peer_service.ts';
+import { ProposerServiceService } from '#shared/wire/gen/synod/v1/proposer_service.ts';
+import type { ProposeStreamResponse } from '#shared/wire/gen/synod/v1/proposer_service.ts';
+import { raw } from '#shared/wire/raw.ts';
 import { CLIENT, InProcessCluster } from '../../support/proposer.ts';
 import { until } from '../../support/until.ts';
 

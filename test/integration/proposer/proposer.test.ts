@@ -4,15 +4,15 @@
  */
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
 import { logsMaxOf } from '../../../services/acceptor/config.ts';
-import type { SynodError } from '../../../shared/base/errors.ts';
-import { Outcome } from '../../../shared/wire/gen/synod/v1/common.ts';
-import { ProposerServiceService as Service } from '../../../shared/wire/gen/synod/v1/proposer_service.ts';
+import type { SynodError } from '#shared/base/errors.ts';
+import { Outcome } from '#shared/wire/gen/synod/v1/common.ts';
+import { ProposerServiceService as Service } from '#shared/wire/gen/synod/v1/proposer_service.ts';
 import type {
   ProposeRequest,
   ProposeResponse,
   ProposeStreamRequest,
   ProposeStreamResponse,
-} from '../../../shared/wire/gen/synod/v1/proposer_service.ts';
+} from '#shared/wire/gen/synod/v1/proposer_service.ts';
 import { CLIENT, InProcessCluster } from '../../support/proposer.ts';
 import { cutShort, refusal, refusalSaying } from '../../support/refusal.ts';
 import { until } from '../../support/until.ts';

@@ -3,16 +3,16 @@
  * Method: the machine alone, event by event; found by killing proposers over real gRPC, where it came about now and then.
  */
 import { expect, test } from '@jest/globals';
-import { Batch } from '../../../shared/base/batch.ts';
-import { encodeEntry } from '../../../shared/machine/entry.ts';
-import { Sessions } from '../../../shared/machine/sessions.ts';
-import { Proposer } from '../../../shared/paxos/proposer/proposer.ts';
-import type { ProposerEvent } from '../../../shared/paxos/proposer/proposer.ts';
-import type { Prepare } from '../../../shared/paxos/messages.ts';
-import type { LedLog } from '../../../shared/paxos/peers.ts';
-import type { ProposerEffect } from '../../../shared/paxos/proposer/context.ts';
-import { CLASSIC } from '../../../shared/paxos/ballot.ts';
-import { majority } from '../../../shared/paxos/quorum/quorum.ts';
+import { Batch } from '#shared/base/batch.ts';
+import { encodeEntry } from '#shared/machine/entry.ts';
+import { Sessions } from '#shared/machine/sessions.ts';
+import { Proposer } from '#shared/paxos/proposer/proposer.ts';
+import type { ProposerEvent } from '#shared/paxos/proposer/proposer.ts';
+import type { Prepare } from '#shared/paxos/messages.ts';
+import type { LedLog } from '#shared/paxos/peers.ts';
+import type { ProposerEffect } from '#shared/paxos/proposer/context.ts';
+import { CLASSIC } from '#shared/paxos/ballot.ts';
+import { majority } from '#shared/paxos/quorum/quorum.ts';
 import { createAdmission } from '../../../services/proposer/admission.ts';
 
 const INCARNATION = '00000000000000b2';

@@ -4,21 +4,21 @@
  * the one who answers, or at both. Every wait is for a condition.
  */
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
-import type { SynodError } from '../../../shared/base/errors.ts';
-import { faults as ask } from '../../../shared/client/faults.ts';
-import { Faults } from '../../../shared/rpc/faults/faults.ts';
-import { Channel } from '../../../shared/rpc/link/channel.ts';
-import { service } from '../../../shared/rpc/methods.ts';
-import { PersistentStream } from '../../../shared/rpc/link/persistent-stream.ts';
-import { serve } from '../../../shared/rpc/serve.ts';
-import type { RunningServer } from '../../../shared/rpc/serve.ts';
-import type { FaultAction, FaultDirection, FaultPeer } from '../../../shared/wire/codec/fault.ts';
-import type { Header } from '../../../shared/wire/codec/header.ts';
-import { writeHeader } from '../../../shared/wire/codec/header.ts';
-import { encodePeerHello } from '../../../shared/wire/codec/peers.ts';
-import { PeerServiceService } from '../../../shared/wire/gen/synod/v1/peer_service.ts';
-import { raw, served } from '../../../shared/wire/raw.ts';
-import { errorOf } from '../../../shared/wire/status.ts';
+import type { SynodError } from '#shared/base/errors.ts';
+import { faults as ask } from '#shared/client/faults.ts';
+import { Faults } from '#shared/rpc/faults/faults.ts';
+import { Channel } from '#shared/rpc/link/channel.ts';
+import { service } from '#shared/rpc/methods.ts';
+import { PersistentStream } from '#shared/rpc/link/persistent-stream.ts';
+import { serve } from '#shared/rpc/serve.ts';
+import type { RunningServer } from '#shared/rpc/serve.ts';
+import type { FaultAction, FaultDirection, FaultPeer } from '#shared/wire/codec/fault.ts';
+import type { Header } from '#shared/wire/codec/header.ts';
+import { writeHeader } from '#shared/wire/codec/header.ts';
+import { encodePeerHello } from '#shared/wire/codec/peers.ts';
+import { PeerServiceService } from '#shared/wire/gen/synod/v1/peer_service.ts';
+import { raw, served } from '#shared/wire/raw.ts';
+import { errorOf } from '#shared/wire/status.ts';
 import { silentLog } from '../../support/silent-log.ts';
 import { until } from '../../support/until.ts';
 
@@ -371,7 +371,7 @@ describe('what no fault takes', () => {
 
   test('a header of another cluster is refused before anything is changed', async () => {
     const header = writeHeader({ ...CALLER, cluster: 'other' });
-    const { FaultServiceService } = await import('../../../shared/wire/gen/synod/v1/fault_service.ts');
+    const { FaultServiceService } = await import('#shared/wire/gen/synod/v1/fault_service.ts');
     const call = connection.unary(FaultServiceService.heal, { header, ids: [] }, { timeoutMs: 60_000 });
     await expect(call).rejects.toMatchObject({ code: 'FAILED_PRECONDITION', outcome: 'none' });
   });

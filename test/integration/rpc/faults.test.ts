@@ -4,9 +4,9 @@
  * Method: real gRPC in one process; faults are made and healed by the calls that synodctl makes; every wait is for a condition.
  */
 import { afterEach, describe, expect, test } from '@jest/globals';
-import { faults } from '../../../shared/client/faults.ts';
-import type { FaultPeer, NewFault } from '../../../shared/client/faults.ts';
-import { ProposerServiceService } from '../../../shared/wire/gen/synod/v1/proposer_service.ts';
+import { faults } from '#shared/client/faults.ts';
+import type { FaultPeer, NewFault } from '#shared/client/faults.ts';
+import { ProposerServiceService } from '#shared/wire/gen/synod/v1/proposer_service.ts';
 import { InProcessCluster } from '../../support/proposer.ts';
 import { cutShort } from '../../support/refusal.ts';
 import { until } from '../../support/until.ts';

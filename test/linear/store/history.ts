@@ -1,7 +1,7 @@
 /** The recorded history of a store: every call with its outcome and every watch response, timed with one clock. */
-import type { Outcome } from '../../../shared/base/errors.ts';
-import type { LockRequest, LockResponse, UnlockRequest } from '../../../shared/wire/gen-store/etcd/lock.ts';
-import type { RangeRequest, RangeResponse } from '../../../shared/wire/gen-store/etcd/rpc.ts';
+import type { Outcome } from '#shared/base/errors.ts';
+import type { LockRequest, LockResponse, UnlockRequest } from '#shared/wire/gen-store/etcd/lock.ts';
+import type { RangeRequest, RangeResponse } from '#shared/wire/gen-store/etcd/rpc.ts';
 import type { Request, Response } from './messages.ts';
 import type { Change } from './model.ts';
 import type { WatchReply } from './watched.ts';

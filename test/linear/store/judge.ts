@@ -3,8 +3,8 @@
  * order of the calls is known without a search. The model must give the same responses in that order, and the order
  * must agree with real time. The changes come from watches of all keys, and each must have been requested exactly once.
  */
-import type { KeyValue } from '../../../shared/wire/gen-store/etcd/kv.ts';
-import type { PutRequest, RangeRequest, TxnRequest } from '../../../shared/wire/gen-store/etcd/rpc.ts';
+import type { KeyValue } from '#shared/wire/gen-store/etcd/kv.ts';
+import type { PutRequest, RangeRequest, TxnRequest } from '#shared/wire/gen-store/etcd/rpc.ts';
 import type { StoreHistory, StoreOperation, StoreRequest, StoreResponse, CallResult } from './history.ts';
 import { LEASE_OVER, LeaseJudge } from './leases.ts';
 import { StoreModel, text } from './model.ts';

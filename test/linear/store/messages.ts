@@ -1,5 +1,5 @@
 /** The request and response types of the store's model, built from etcd's messages. */
-import type * as Etcd from '../../../shared/wire/gen-store/etcd/rpc.ts';
+import type * as Etcd from '#shared/wire/gen-store/etcd/rpc.ts';
 
 interface Case<Name extends string, Value> {
   readonly $case: Name;

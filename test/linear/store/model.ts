@@ -2,9 +2,9 @@
  * An independent model of the store, which keeps a full copy of the keys for every revision and has no rows, sweeps or
  * clock. It does not decide when a lease expires; the caller reports that with `end`.
  */
-import { Refusal } from '../../../shared/kv/errors.ts';
-import type { KeyValue } from '../../../shared/wire/gen-store/etcd/kv.ts';
-import { Compare_CompareResult as Wanted } from '../../../shared/wire/gen-store/etcd/rpc.ts';
+import { Refusal } from '#shared/kv/errors.ts';
+import type { KeyValue } from '#shared/wire/gen-store/etcd/kv.ts';
+import { Compare_CompareResult as Wanted } from '#shared/wire/gen-store/etcd/rpc.ts';
 import type {
   Compare,
   DeleteRangeRequest,
@@ -17,7 +17,7 @@ import type {
   ResponseOp,
   TxnRequest,
   TxnResponse,
-} from '../../../shared/wire/gen-store/etcd/rpc.ts';
+} from '#shared/wire/gen-store/etcd/rpc.ts';
 import type { Request, Response, Result } from './messages.ts';
 
 /** The keys of a revision, with their values. */

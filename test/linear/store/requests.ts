@@ -9,8 +9,8 @@ import {
   PutRequest,
   RangeRequest,
   TxnRequest,
-} from '../../../shared/wire/gen-store/etcd/rpc.ts';
-import type { RequestOp } from '../../../shared/wire/gen-store/etcd/rpc.ts';
+} from '#shared/wire/gen-store/etcd/rpc.ts';
+import type { RequestOp } from '#shared/wire/gen-store/etcd/rpc.ts';
 import type { StoreCall } from './calls.ts';
 import type { Request } from './messages.ts';
 

@@ -3,15 +3,15 @@
  * quorum hold votes for it at one ballot. It also reads from the disks whether an acceptor has closed a configuration,
  * and whether it is complete in one (has inherited all earlier logs). A broken rule throws a Violation.
  */
-import { tombstoneOf } from '../../../shared/base/tombstone.ts';
-import { compareBallots, formatBallot, type Ballot } from '../../../shared/paxos/ballot.ts';
-import type { Configuration } from '../../../shared/membership/configuration.ts';
-import type { Disks } from '../../../shared/membership/introduction.ts';
-import type { ClusterMembers } from '../../../shared/membership/member-list.ts';
-import { isConfiguration } from '../../../shared/membership/successor.ts';
-import type { ConfigurationState, Decree, Register } from '../../../shared/membership/successor.ts';
-import { writeMembers } from '../../../shared/wire/codec/members.ts';
-import { MemberList } from '../../../shared/wire/gen/synod/v1/members.ts';
+import { tombstoneOf } from '#shared/base/tombstone.ts';
+import { compareBallots, formatBallot, type Ballot } from '#shared/paxos/ballot.ts';
+import type { Configuration } from '#shared/membership/configuration.ts';
+import type { Disks } from '#shared/membership/introduction.ts';
+import type { ClusterMembers } from '#shared/membership/member-list.ts';
+import { isConfiguration } from '#shared/membership/successor.ts';
+import type { ConfigurationState, Decree, Register } from '#shared/membership/successor.ts';
+import { writeMembers } from '#shared/wire/codec/members.ts';
+import { MemberList } from '#shared/wire/gen/synod/v1/members.ts';
 import type { SimDisk } from '../disk.ts';
 import { seatOf, Violation, type Oracle } from '../oracle.ts';
 import { setsOfSetting, type QuorumSets } from '../quorums.ts';

@@ -1,6 +1,6 @@
 /** Seeds with groups: an operator moves the store between two groups of learners, and a whole group is lost in the middle (R19). */
-import { isProbeLog } from '../../../shared/base/limits.ts';
-import { DEFAULT_GROUP } from '../../../shared/membership/groups.ts';
+import { isProbeLog } from '#shared/base/limits.ts';
+import { DEFAULT_GROUP } from '#shared/membership/groups.ts';
 import type { Prng } from '../../support/prng.ts';
 import type { SimLearner } from '../learner.ts';
 import type { World } from '../node.ts';

@@ -1,6 +1,6 @@
 /** An operator's change of the list of members. */
-import { messageOf, SynodError } from '../../../shared/base/errors.ts';
-import type { ClusterMembers, MembersChange } from '../../../shared/membership/member-list.ts';
+import { messageOf, SynodError } from '#shared/base/errors.ts';
+import type { ClusterMembers, MembersChange } from '#shared/membership/member-list.ts';
 import type { Prng } from '../../support/prng.ts';
 import type { World } from '../node.ts';
 

@@ -2,11 +2,11 @@
  * The simulated operator: changes the configuration and destroys disks as the plan says, and reports what is unfinished
  * after the faults end.
  */
-import { assertNever } from '../../../shared/base/assert.ts';
-import { messageOf, SynodError } from '../../../shared/base/errors.ts';
+import { assertNever } from '#shared/base/assert.ts';
+import { messageOf, SynodError } from '#shared/base/errors.ts';
 import type { Configurations } from '../../../services/acceptor/reconfiguration/configurations.ts';
-import type { RequestedChange } from '../../../shared/reconfiguration/plan.ts';
-import type { Configuration } from '../../../shared/membership/configuration.ts';
+import type { RequestedChange } from '#shared/reconfiguration/plan.ts';
+import type { Configuration } from '#shared/membership/configuration.ts';
 import type { Prng } from '../../support/prng.ts';
 import { addressOf, type SimAcceptor } from '../acceptor.ts';
 import { SimDisk } from '../disk.ts';

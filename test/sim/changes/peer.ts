@@ -1,14 +1,9 @@
 /** Calls between acceptors, sent over the simulated network and checked by the oracle at the acceptor that answers. */
-import { SynodError } from '../../../shared/base/errors.ts';
+import { SynodError } from '#shared/base/errors.ts';
 import type { Configurations } from '../../../services/acceptor/reconfiguration/configurations.ts';
-import { CALL_MS, type Peer } from '../../../shared/reconfiguration/peer.ts';
-import type { Clock } from '../../../shared/base/clock.ts';
-import {
-  readExchanged,
-  readHandedOver,
-  writeExchanged,
-  writeHandedOver,
-} from '../../../shared/wire/codec/succession.ts';
+import { CALL_MS, type Peer } from '#shared/reconfiguration/peer.ts';
+import type { Clock } from '#shared/base/clock.ts';
+import { readExchanged, readHandedOver, writeExchanged, writeHandedOver } from '#shared/wire/codec/succession.ts';
 import type { Prng } from '../../support/prng.ts';
 import type { SimAcceptor } from '../acceptor.ts';
 

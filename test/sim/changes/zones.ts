@@ -1,6 +1,6 @@
 /** Seeds with zones: members lie in zones, an operator prefers one for the leaders, and a whole zone is destroyed and built anew (R18). */
-import { findMember } from '../../../shared/membership/member-list.ts';
-import type { MemberName, MembersChange } from '../../../shared/membership/member-list.ts';
+import { findMember } from '#shared/membership/member-list.ts';
+import type { MemberName, MembersChange } from '#shared/membership/member-list.ts';
 import type { Prng } from '../../support/prng.ts';
 import type { World } from '../node.ts';
 import type { Doing, Part, Setup } from '../plan.ts';

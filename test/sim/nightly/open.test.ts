@@ -7,8 +7,8 @@ import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import type { Overview } from '../../../services/console/api/overview.ts';
 import type { Listing } from '../../../services/console/api/proposals.ts';
 import type { FeedLine } from '../../../services/console/api/protocol.ts';
-import { readRecording } from '../../../shared/ops/trace/recording.ts';
-import type { Recording } from '../../../shared/ops/trace/recording.ts';
+import { readRecording } from '#shared/ops/trace/recording.ts';
+import type { Recording } from '#shared/ops/trace/recording.ts';
 import { open } from '../../support/console-http.ts';
 import { ROOT, built, eventually, runToEnd, scratch } from '../../support/cluster.ts';
 

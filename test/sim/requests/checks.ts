@@ -1,7 +1,7 @@
 /** R12: checks request ids and ordered sessions at the end of a run, against what was chosen and applied. */
-import { decodeEntry } from '../../../shared/machine/entry.ts';
-import type { Command } from '../../../shared/machine/entry.ts';
-import { requestTag } from '../../../shared/machine/requests.ts';
+import { decodeEntry } from '#shared/machine/entry.ts';
+import type { Command } from '#shared/machine/entry.ts';
+import { requestTag } from '#shared/machine/requests.ts';
 import type { World } from '../node.ts';
 import { Violation } from '../oracle.ts';
 import type { Oracle } from '../oracle.ts';

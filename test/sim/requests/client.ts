@@ -1,8 +1,8 @@
 /** A client that uses request ids. It retries each request at random members until it gets an answer. */
-import { SynodError } from '../../../shared/base/errors.ts';
-import { requestTag } from '../../../shared/machine/requests.ts';
-import { PROTOCOLS } from '../../../shared/wire/codec/client.ts';
-import { ProposeRequest } from '../../../shared/wire/gen/synod/v1/proposer_service.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import { requestTag } from '#shared/machine/requests.ts';
+import { PROTOCOLS } from '#shared/wire/codec/client.ts';
+import { ProposeRequest } from '#shared/wire/gen/synod/v1/proposer_service.ts';
 import { MemoryCall } from '../../support/calls.ts';
 import type { Prng } from '../../support/prng.ts';
 import type { SimLearner } from '../learner.ts';

@@ -1,5 +1,5 @@
 /** Seeds with request ids and an ordered session (R12). */
-import { machineLog } from '../../../shared/machine/machines.ts';
+import { machineLog } from '#shared/machine/machines.ts';
 import type { Prng } from '../../support/prng.ts';
 
 export const ORDERED_LOG = 'ordered';

@@ -2,10 +2,10 @@
  * Simulated clients of the store. Each retries until it is answered; a change with an unknown outcome is sent again as
  * a new request.
  */
-import { SynodError } from '../../../shared/base/errors.ts';
-import { Refusal } from '../../../shared/kv/errors.ts';
-import { isReadOnly } from '../../../shared/kv/txn.ts';
-import type { RangeRequest, RangeResponse } from '../../../shared/wire/gen-store/etcd/rpc.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import { Refusal } from '#shared/kv/errors.ts';
+import { isReadOnly } from '#shared/kv/txn.ts';
+import type { RangeRequest, RangeResponse } from '#shared/wire/gen-store/etcd/rpc.ts';
 import type { StoreCall } from '../../linear/store/calls.ts';
 import { rangeOf, requestOf, revisionOf } from '../../linear/store/requests.ts';
 import { nextOf } from '../../linear/store/watched.ts';

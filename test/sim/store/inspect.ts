@@ -3,19 +3,19 @@
  * store's internal structure.
  */
 import { createHash } from 'node:crypto';
-import { Answer } from '../../../shared/kv/answer.ts';
-import type { Outcome } from '../../../shared/kv/apply.ts';
-import { decodeChange } from '../../../shared/kv/command.ts';
-import type { Change } from '../../../shared/kv/command.ts';
-import { Refusal } from '../../../shared/kv/errors.ts';
-import type { Event } from '../../../shared/kv/events.ts';
-import { unpackIds } from '../../../shared/kv/leases.ts';
-import { Reader } from '../../../shared/kv/reader.ts';
-import { END_OF_ROWS } from '../../../shared/kv/rows.ts';
-import type { StoreState } from '../../../shared/kv/state.ts';
-import { atOnce, Pace } from '../../../shared/kv/steps.ts';
-import { RangeResponse } from '../../../shared/wire/gen-store/etcd/rpc.ts';
-import type { RangeRequest } from '../../../shared/wire/gen-store/etcd/rpc.ts';
+import { Answer } from '#shared/kv/answer.ts';
+import type { Outcome } from '#shared/kv/apply.ts';
+import { decodeChange } from '#shared/kv/command.ts';
+import type { Change } from '#shared/kv/command.ts';
+import { Refusal } from '#shared/kv/errors.ts';
+import type { Event } from '#shared/kv/events.ts';
+import { unpackIds } from '#shared/kv/leases.ts';
+import { Reader } from '#shared/kv/reader.ts';
+import { END_OF_ROWS } from '#shared/kv/rows.ts';
+import type { StoreState } from '#shared/kv/state.ts';
+import { atOnce, Pace } from '#shared/kv/steps.ts';
+import { RangeResponse } from '#shared/wire/gen-store/etcd/rpc.ts';
+import type { RangeRequest } from '#shared/wire/gen-store/etcd/rpc.ts';
 import type { Request } from '../../linear/store/messages.ts';
 import { text } from '../../linear/store/model.ts';
 

@@ -9,18 +9,18 @@ import { Secrets } from '../../../services/learner/etcd/secrets.ts';
 import { ServedStore } from '../../../services/learner/etcd/served-store.ts';
 import { watchService } from '../../../services/learner/etcd/watch.ts';
 import type { LearnerNode } from '../../../services/learner/node.ts';
-import { memoryOf } from '../../../shared/base/budget.ts';
-import type { Clock } from '../../../shared/base/clock.ts';
-import { SynodError } from '../../../shared/base/errors.ts';
-import { everyMs } from '../../../shared/base/every.ts';
-import { Scheduler } from '../../../shared/base/scheduler.ts';
-import { DEFAULT_TIMING } from '../../../shared/base/timing.ts';
-import type { Outcome } from '../../../shared/kv/apply.ts';
-import { Refusal } from '../../../shared/kv/errors.ts';
-import { storeLog } from '../../../shared/kv/log.ts';
-import { Pieces } from '../../../shared/wire/calls.ts';
-import type { BidiHandler, Call } from '../../../shared/wire/calls.ts';
-import { KVService, WatchCreateRequest, WatchResponse } from '../../../shared/wire/gen-store/etcd/rpc.ts';
+import { memoryOf } from '#shared/base/budget.ts';
+import type { Clock } from '#shared/base/clock.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import { everyMs } from '#shared/base/every.ts';
+import { Scheduler } from '#shared/base/scheduler.ts';
+import { DEFAULT_TIMING } from '#shared/base/timing.ts';
+import type { Outcome } from '#shared/kv/apply.ts';
+import { Refusal } from '#shared/kv/errors.ts';
+import { storeLog } from '#shared/kv/log.ts';
+import { Pieces } from '#shared/wire/calls.ts';
+import type { BidiHandler, Call } from '#shared/wire/calls.ts';
+import { KVService, WatchCreateRequest, WatchResponse } from '#shared/wire/gen-store/etcd/rpc.ts';
 import type {
   LeaseKeepAliveRequest,
   LeaseKeepAliveResponse,
@@ -29,7 +29,7 @@ import type {
   TxnRequest,
   TxnResponse,
   WatchRequest,
-} from '../../../shared/wire/gen-store/etcd/rpc.ts';
+} from '#shared/wire/gen-store/etcd/rpc.ts';
 import type { Request, Response } from '../../linear/store/messages.ts';
 import { eventOf } from '../../linear/store/watched.ts';
 import type { WatchReply } from '../../linear/store/watched.ts';

@@ -1,9 +1,9 @@
 /** Commands of version 9, as the learners of release 0.3.0 proposed them. No learner reports their results, so they are read from the log. */
-import { decodeCommand } from '../../../shared/kv/command.ts';
-import { decodeEntry } from '../../../shared/machine/entry.ts';
-import { Sessions } from '../../../shared/machine/sessions.ts';
-import type { SessionLimits } from '../../../shared/machine/sessions.ts';
-import { Command } from '../../../shared/wire/gen-store/synod/store/upgrade/v1/command.ts';
+import { decodeCommand } from '#shared/kv/command.ts';
+import { decodeEntry } from '#shared/machine/entry.ts';
+import { Sessions } from '#shared/machine/sessions.ts';
+import type { SessionLimits } from '#shared/machine/sessions.ts';
+import { Command } from '#shared/wire/gen-store/synod/store/upgrade/v1/command.ts';
 import type { Request } from '../../linear/store/messages.ts';
 
 export interface OldRequest {

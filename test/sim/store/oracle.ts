@@ -2,9 +2,9 @@
  * The oracle for the store. It runs a model on the requests in log order, compares each response with the model's state
  * at that slot, and checks that the order of slots agrees with the real-time order of the calls.
  */
-import { Refusal } from '../../../shared/kv/errors.ts';
-import { RangeRequest } from '../../../shared/wire/gen-store/etcd/rpc.ts';
-import type { RangeResponse } from '../../../shared/wire/gen-store/etcd/rpc.ts';
+import { Refusal } from '#shared/kv/errors.ts';
+import { RangeRequest } from '#shared/wire/gen-store/etcd/rpc.ts';
+import type { RangeResponse } from '#shared/wire/gen-store/etcd/rpc.ts';
 import { plain } from '../../linear/store/judge.ts';
 import type { Request, Result } from '../../linear/store/messages.ts';
 import { StoreModel } from '../../linear/store/model.ts';

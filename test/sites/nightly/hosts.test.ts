@@ -3,7 +3,7 @@
  * the hosts that stay. Method: hosts in network namespaces, each with a writer and a reader. Each test begins where the one before has ended.
  */
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
-import { ROLES } from '../../../shared/client/local-ports.ts';
+import { ROLES } from '#shared/client/local-ports.ts';
 import { eventually } from '../../support/cluster.ts';
 import { describeWith } from '../../support/examples.ts';
 import { namespacesMissing, Sites } from '../sites.ts';

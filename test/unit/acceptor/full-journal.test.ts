@@ -3,7 +3,7 @@
  * acceptor's node over a journal on a disk in memory, which holds its syncs back.
  */
 import { expect, test } from '@jest/globals';
-import { Batch } from '../../../shared/base/batch.ts';
+import { Batch } from '#shared/base/batch.ts';
 import { MemoryDisk } from '../../../services/local/embedded/memory-disk.ts';
 import { open, settled } from '../journal/support.ts';
 import { classic, owner, prepare } from '../../support/paxos.ts';

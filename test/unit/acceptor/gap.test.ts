@@ -4,18 +4,18 @@
  */
 import { describe, expect, test } from '@jest/globals';
 import { MemoryDisk } from '../../../services/local/embedded/memory-disk.ts';
-import { Batch } from '../../../shared/base/batch.ts';
+import { Batch } from '#shared/base/batch.ts';
 import { ClosedLoads, readLoads } from '../../../services/acceptor/loads.ts';
 import type { Load } from '../../../services/acceptor/loads.ts';
 import { Journals } from '../../../services/acceptor/reconfiguration/journals.ts';
 import type { JournalsPorts } from '../../../services/acceptor/reconfiguration/journals.ts';
 import type { DataDirectory } from '../../../services/acceptor/reconfiguration/epoch.ts';
 import { HeldReports } from '../../../services/learner/trim/held.ts';
-import { VoteIndex } from '../../../shared/paxos/acceptor/vote-index.ts';
-import { BALLOT_ZERO, CLASSIC } from '../../../shared/paxos/ballot.ts';
-import { NO_CHANGE } from '../../../shared/membership/successor.ts';
-import type { ConfigurationState } from '../../../shared/membership/successor.ts';
-import { encodeRecord, logOfVote } from '../../../shared/wire/codec/record.ts';
+import { VoteIndex } from '#shared/paxos/acceptor/vote-index.ts';
+import { BALLOT_ZERO, CLASSIC } from '#shared/paxos/ballot.ts';
+import { NO_CHANGE } from '#shared/membership/successor.ts';
+import type { ConfigurationState } from '#shared/membership/successor.ts';
+import { encodeRecord, logOfVote } from '#shared/wire/codec/record.ts';
 import { open, settled } from '../journal/support.ts';
 
 const ballot = { ...BALLOT_ZERO, round: 1, proposer: 1, incarnation: '1'.repeat(16), kind: CLASSIC } as const;

@@ -2,8 +2,8 @@
 import { expect, test } from '@jest/globals';
 import { configurationService } from '../../../services/acceptor/grpc/configuration-service.ts';
 import type { Configurations } from '../../../services/acceptor/reconfiguration/configurations.ts';
-import { writeHeader } from '../../../shared/wire/codec/header.ts';
-import { GetResponse } from '../../../shared/wire/gen/synod/v1/configuration_service.ts';
+import { writeHeader } from '#shared/wire/codec/header.ts';
+import { GetResponse } from '#shared/wire/gen/synod/v1/configuration_service.ts';
 
 test('the chain of configurations is encoded once for all who asked together', () => {
   const { definition } = configurationService({} as never, {} as never, 'test', () => true);

@@ -5,8 +5,8 @@
  */
 import { describe, expect, test } from '@jest/globals';
 import { keptFor } from '../../../services/acceptor/grpc/status.ts';
-import { Batch } from '../../../shared/base/batch.ts';
-import type { Journal } from '../../../shared/journal/port.ts';
+import { Batch } from '#shared/base/batch.ts';
+import type { Journal } from '#shared/journal/port.ts';
 import { MemoryDisk } from '../../../services/local/embedded/memory-disk.ts';
 import { open, settled } from '../journal/support.ts';
 import { accept, AcceptorRig, classic, LOG, owner, prepare } from '../../support/paxos.ts';

@@ -1,9 +1,9 @@
 // Goal: the number of learners that must hold a slot follows from the quorum system and the learners on record (R10).
 import { expect, test } from '@jest/globals';
 import { ListedMembers } from '../../../services/acceptor/members/listed.ts';
-import { NO_MEMBERS } from '../../../shared/membership/member-list.ts';
-import { recommendedLearners, toleratedLosses } from '../../../shared/paxos/quorum/losses.ts';
-import { quorumSystem } from '../../../shared/paxos/quorum/setting.ts';
+import { NO_MEMBERS } from '#shared/membership/member-list.ts';
+import { recommendedLearners, toleratedLosses } from '#shared/paxos/quorum/losses.ts';
+import { quorumSystem } from '#shared/paxos/quorum/setting.ts';
 
 const upTo = (count: number): number[] => Array.from({ length: count }, (_, at) => at + 1);
 const list = (isFixed: boolean, ids: number[]) => ({

@@ -1,9 +1,9 @@
 /** Goal: an acceptor warns of another process at a listed address only if there is one. Method: the answers to Status are given. */
 import { expect, test } from '@jest/globals';
 import { ListedAcceptors } from '../../../services/acceptor/grpc/listed-acceptors.ts';
-import type { Introduction } from '../../../shared/membership/introduction.ts';
-import type { Member, MemberPorts } from '../../../shared/host/member.ts';
-import { writeIntroduction } from '../../../shared/wire/codec/introduction.ts';
+import type { Introduction } from '#shared/membership/introduction.ts';
+import type { Member, MemberPorts } from '#shared/host/member.ts';
+import { writeIntroduction } from '#shared/wire/codec/introduction.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 import { diskOf } from '../../support/configurations.ts';
 

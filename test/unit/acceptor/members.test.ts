@@ -8,8 +8,8 @@ import type { MemberSettings } from '../../../services/acceptor/members/listed.t
 import { changeMembers, excuse } from '../../../services/acceptor/members/removal.ts';
 import type { Needed } from '../../../services/acceptor/members/removal.ts';
 import { diskError } from '../../../services/local/embedded/memory-disk.ts';
-import { applyChange } from '../../../shared/membership/member-list.ts';
-import type { MemberName, MembersChange } from '../../../shared/membership/member-list.ts';
+import { applyChange } from '#shared/membership/member-list.ts';
+import type { MemberName, MembersChange } from '#shared/membership/member-list.ts';
 import { classic, LOG } from '../../support/paxos.ts';
 import { Cluster, refuse } from '../../support/reconfiguring-cluster.ts';
 

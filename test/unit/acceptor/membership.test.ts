@@ -5,8 +5,8 @@
 import { describe, expect, test } from '@jest/globals';
 import { Membership } from '../../../services/acceptor/membership.ts';
 import type { MembershipPorts } from '../../../services/acceptor/membership.ts';
-import { EMPTY_ROSTER_STATE } from '../../../shared/membership/introduction.ts';
-import type { Introduction, IntroductionAnswer, RosterState } from '../../../shared/membership/introduction.ts';
+import { EMPTY_ROSTER_STATE } from '#shared/membership/introduction.ts';
+import type { Introduction, IntroductionAnswer, RosterState } from '#shared/membership/introduction.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 import { diskError } from '../../../services/local/embedded/memory-disk.ts';
 import { silentLog } from '../../support/silent-log.ts';

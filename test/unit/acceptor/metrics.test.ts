@@ -3,15 +3,15 @@ import { describe, expect, test } from '@jest/globals';
 import { acceptorMetrics } from '../../../services/acceptor/metrics.ts';
 import { logsResponse } from '../../../services/acceptor/grpc/status.ts';
 import { reasonOf } from '../../../services/acceptor/core.ts';
-import { SortedNames } from '../../../shared/base/sorted-names.ts';
-import { BALLOT_ZERO, FAST, successor } from '../../../shared/paxos/ballot.ts';
-import type { Ballot } from '../../../shared/paxos/ballot.ts';
-import type { Note } from '../../../shared/paxos/notes.ts';
+import { SortedNames } from '#shared/base/sorted-names.ts';
+import { BALLOT_ZERO, FAST, successor } from '#shared/paxos/ballot.ts';
+import type { Ballot } from '#shared/paxos/ballot.ts';
+import type { Note } from '#shared/paxos/notes.ts';
 import { timedDisk } from '../../../services/acceptor/grpc/timed-disk.ts';
 import { AcceptorRig } from '../../support/paxos.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 import { MemoryDisk } from '../../../services/local/embedded/memory-disk.ts';
-import { Metrics } from '../../../shared/process/telemetry/metrics.ts';
+import { Metrics } from '#shared/process/telemetry/metrics.ts';
 
 function refusal(reason: 'conflict' | 'ballot', ballot: Ballot): Note & { readonly kind: 'rejected' } {
   return { kind: 'rejected', phase: 'accept', log: 'a', reason, ballot, promised: ballot };

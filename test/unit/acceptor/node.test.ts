@@ -2,12 +2,12 @@
 // test holds. A script of events is cut after every sync and every send; the acceptor that starts from what was durable then
 // must still stand by every message that had left. The control is a journal that says synced before it is.
 import { describe, expect, test } from '@jest/globals';
-import { Batch } from '../../../shared/base/batch.ts';
-import type { AcceptorEvent } from '../../../shared/paxos/acceptor/acceptor.ts';
-import { compareBallots, type Ballot } from '../../../shared/paxos/ballot.ts';
-import type { Prepare, ToAcceptor } from '../../../shared/paxos/messages.ts';
+import { Batch } from '#shared/base/batch.ts';
+import type { AcceptorEvent } from '#shared/paxos/acceptor/acceptor.ts';
+import { compareBallots, type Ballot } from '#shared/paxos/ballot.ts';
+import type { Prepare, ToAcceptor } from '#shared/paxos/messages.ts';
 import type { Outgoing } from '../../../services/acceptor/node.ts';
-import { DEFAULT_TIMING } from '../../../shared/base/timing.ts';
+import { DEFAULT_TIMING } from '#shared/base/timing.ts';
 import { MemoryDisk } from '../../../services/local/embedded/memory-disk.ts';
 import { open, SEGMENT, settled } from '../journal/support.ts';
 import { accept, bytes, classic, LOG, owner, prepare } from '../../support/paxos.ts';

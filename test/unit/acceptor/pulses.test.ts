@@ -1,17 +1,12 @@
 /** Goal: heartbeats cost a stream little, and nothing else in a frame depends on them. Method: both ends alone, with a clock moved by hand. */
 import { expect, test } from '@jest/globals';
-import { MemberStream } from '../../../shared/host/member.ts';
-import type { Member, MemberPorts } from '../../../shared/host/member.ts';
+import { MemberStream } from '#shared/host/member.ts';
+import type { Member, MemberPorts } from '#shared/host/member.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
-import { encodePulse, pulseOf } from '../../../shared/wire/codec/pulse.ts';
-import {
-  FollowRequest,
-  FollowResponse,
-  SessionRequest,
-  SessionResponse,
-} from '../../../shared/wire/gen/synod/v1/acceptor.ts';
-import { AcceptorServiceService } from '../../../shared/wire/gen/synod/v1/acceptor_service.ts';
-import { raw } from '../../../shared/wire/raw.ts';
+import { encodePulse, pulseOf } from '#shared/wire/codec/pulse.ts';
+import { FollowRequest, FollowResponse, SessionRequest, SessionResponse } from '#shared/wire/gen/synod/v1/acceptor.ts';
+import { AcceptorServiceService } from '#shared/wire/gen/synod/v1/acceptor_service.ts';
+import { raw } from '#shared/wire/raw.ts';
 
 test('one encoding of a pulse serves all four kinds of frames', () => {
   for (const frame of [SessionRequest, SessionResponse, FollowRequest, FollowResponse])

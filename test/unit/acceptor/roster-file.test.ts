@@ -3,9 +3,9 @@
  * capacity is used up, or whose process dies between any two operations.
  */
 import { describe, expect, test } from '@jest/globals';
-import { readRoster, writeRoster } from '../../../shared/journal/state-files.ts';
+import { readRoster, writeRoster } from '#shared/journal/state-files.ts';
 import { Prng } from '../../support/prng.ts';
-import type { RosterState } from '../../../shared/membership/introduction.ts';
+import type { RosterState } from '#shared/membership/introduction.ts';
 import { MemoryDisk } from '../../../services/local/embedded/memory-disk.ts';
 
 const disks = new Map([

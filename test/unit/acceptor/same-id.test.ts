@@ -7,17 +7,17 @@ import { Sessions } from '../../../services/acceptor/sessions.ts';
 import type { StreamPorts } from '../../../services/acceptor/member-stream.ts';
 import { AcceptorLinks } from '../../../services/proposer/grpc/acceptors.ts';
 import type { LinkPorts } from '../../../services/proposer/grpc/acceptors.ts';
-import { MembershipSecret } from '../../../shared/rpc/membership-secret.ts';
-import { AcceptorServiceService } from '../../../shared/wire/gen/synod/v1/acceptor_service.ts';
-import { raw } from '../../../shared/wire/raw.ts';
+import { MembershipSecret } from '#shared/rpc/membership-secret.ts';
+import { AcceptorServiceService } from '#shared/wire/gen/synod/v1/acceptor_service.ts';
+import { raw } from '#shared/wire/raw.ts';
 import { cleanUp, cleanups, openSession, proposer, start, to } from '../../support/grpc-acceptors.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 import { silentLog } from '../../support/silent-log.ts';
 import { until } from '../../support/until.ts';
-import { DEFAULT_TIMING } from '../../../shared/base/timing.ts';
+import { DEFAULT_TIMING } from '#shared/base/timing.ts';
 import { SECRET } from '../../support/secret.ts';
-import type { Listener, Stream } from '../../../shared/wire/calls.ts';
-import { serve } from '../../../shared/rpc/serve.ts';
+import type { Listener, Stream } from '#shared/wire/calls.ts';
+import { serve } from '#shared/rpc/serve.ts';
 
 afterEach(cleanUp);
 

@@ -5,13 +5,13 @@
 import { expect, test } from '@jest/globals';
 import { Followers } from '../../../services/acceptor/followers.ts';
 import { ListedMembers } from '../../../services/acceptor/members/listed.ts';
-import { NO_MEMBERS } from '../../../shared/membership/member-list.ts';
+import { NO_MEMBERS } from '#shared/membership/member-list.ts';
 import type { FollowerPorts } from '../../../services/acceptor/followers.ts';
-import type { AcceptorEvent } from '../../../shared/paxos/acceptor/acceptor.ts';
-import type { Greeting } from '../../../shared/membership/roster.ts';
-import { configurationId } from '../../../shared/host/configuration.ts';
-import { DEFAULT_TIMING } from '../../../shared/base/timing.ts';
-import { encodeFollowHello } from '../../../shared/wire/codec/learner.ts';
+import type { AcceptorEvent } from '#shared/paxos/acceptor/acceptor.ts';
+import type { Greeting } from '#shared/membership/roster.ts';
+import { configurationId } from '#shared/host/configuration.ts';
+import { DEFAULT_TIMING } from '#shared/base/timing.ts';
+import { encodeFollowHello } from '#shared/wire/codec/learner.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 import { MemoryStream } from '../../support/calls.ts';
 

@@ -1,11 +1,11 @@
 /** An acceptor over a journal whose sync the test holds in its hand. */
-import { Acceptor, type AcceptorEvent, type AcceptorOptions } from '../../../shared/paxos/acceptor/acceptor.ts';
-import type { Journal } from '../../../shared/journal/port.ts';
+import { Acceptor, type AcceptorEvent, type AcceptorOptions } from '#shared/paxos/acceptor/acceptor.ts';
+import type { Journal } from '#shared/journal/port.ts';
 import { rewritesFor } from '../../../services/acceptor/compaction.ts';
 import { JournalSpace, type SpaceLimits } from '../../../services/acceptor/space.ts';
 import { acceptorLimits } from '../../support/acceptor.ts';
 import { AcceptorNode, replay, type Outgoing } from '../../../services/acceptor/node.ts';
-import { decodeRecord } from '../../../shared/wire/codec/record.ts';
+import { decodeRecord } from '#shared/wire/codec/record.ts';
 
 /** Entries are durable when the test says so, or, with `lies`, are said to be as soon as they are appended. */
 export class HeldJournal implements Journal {

@@ -5,11 +5,11 @@
 import { expect, test } from '@jest/globals';
 import { UnsentVotes } from '../../../services/acceptor/unsent-votes.ts';
 import { AwaitedVotes } from '../../../services/learner/awaited.ts';
-import { Batch } from '../../../shared/base/batch.ts';
-import { STORE_LOG_PREFIX } from '../../../shared/machine/stores.ts';
-import { BALLOT_ZERO, CLASSIC, type Ballot } from '../../../shared/paxos/ballot.ts';
-import type { Awaited, Votes } from '../../../shared/paxos/messages.ts';
-import { decodeFollowRequest, encodeFromLearner } from '../../../shared/wire/codec/learner.ts';
+import { Batch } from '#shared/base/batch.ts';
+import { STORE_LOG_PREFIX } from '#shared/machine/stores.ts';
+import { BALLOT_ZERO, CLASSIC, type Ballot } from '#shared/paxos/ballot.ts';
+import type { Awaited, Votes } from '#shared/paxos/messages.ts';
+import { decodeFollowRequest, encodeFromLearner } from '#shared/wire/codec/learner.ts';
 
 const BALLOT: Ballot = { round: 1, proposer: 1, incarnation: '00000000000000a1', kind: CLASSIC };
 

@@ -4,10 +4,10 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, expect, test } from '@jest/globals';
 import { Reporter, SURVEY_MS_MAX } from '../../../services/backup/reporter.ts';
-import { readCatalog, segmentName, snapshotName } from '../../../shared/backup/catalog.ts';
-import { writeLabel } from '../../../shared/backup/label.ts';
-import { openTarget } from '../../../shared/backup/target.ts';
-import { createLogger } from '../../../shared/process/telemetry/logger.ts';
+import { readCatalog, segmentName, snapshotName } from '#shared/backup/catalog.ts';
+import { writeLabel } from '#shared/backup/label.ts';
+import { openTarget } from '#shared/backup/target.ts';
+import { createLogger } from '#shared/process/telemetry/logger.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 
 const LISTING_MS = 12_000;

@@ -4,8 +4,8 @@ import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, wr
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, describe, expect, test } from '@jest/globals';
-import { openTarget } from '../../../shared/backup/target.ts';
-import { CHUNK_BYTES, HEADER_BYTES, TAG_BYTES } from '../../../shared/backup/targets/encrypted.ts';
+import { openTarget } from '#shared/backup/target.ts';
+import { CHUNK_BYTES, HEADER_BYTES, TAG_BYTES } from '#shared/backup/targets/encrypted.ts';
 import { bytesOf, testTarget } from '../../support/targets.ts';
 import { NO_UTF8, ORDINARY, OTHER_ENCODINGS } from '../../support/saved.ts';
 

@@ -1,19 +1,11 @@
 // Goal: a batch is its list of values, whatever is cut and joined, and short byte strings mean the same as arrays. Method: random ones against arrays; damaged bytes.
 import { describe, expect, test } from '@jest/globals';
 import * as fc from 'fast-check';
-import { Batch, bytesEqual } from '../../../shared/base/batch.ts';
-import {
-  briefBytes,
-  briefCopy,
-  numberAt,
-  putNumber,
-  putUint32,
-  textOfBytes,
-  uint32At,
-} from '../../../shared/base/bytes.ts';
-import { Fifo } from '../../../shared/base/fifo.ts';
+import { Batch, bytesEqual } from '#shared/base/batch.ts';
+import { briefBytes, briefCopy, numberAt, putNumber, putUint32, textOfBytes, uint32At } from '#shared/base/bytes.ts';
+import { Fifo } from '#shared/base/fifo.ts';
 import { Prng } from '../../support/prng.ts';
-import { Values } from '../../../shared/wire/gen/synod/v1/values.ts';
+import { Values } from '#shared/wire/gen/synod/v1/values.ts';
 
 fc.configureGlobal({ seed: 20261123, numRuns: 300 });
 

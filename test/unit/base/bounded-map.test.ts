@@ -1,5 +1,5 @@
 import { expect, test } from '@jest/globals';
-import { BoundedMap } from '../../../shared/base/bounded-map.ts';
+import { BoundedMap } from '#shared/base/bounded-map.ts';
 
 test('evicts the oldest entry, also if it was set again, and only above the limit', () => {
   const evicted: number[] = [];

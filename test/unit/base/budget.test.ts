@@ -1,5 +1,5 @@
 import { expect, test } from '@jest/globals';
-import { Budget, memoryOf } from '../../../shared/base/budget.ts';
+import { Budget, memoryOf } from '#shared/base/budget.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 
 function budgetOf(max: number) {

@@ -1,6 +1,6 @@
 /** Goal: a `BusyMap` does what a `Map` does. Method: the same random operations on both. What it saves is measured by the benchmark. */
 import { expect, test } from '@jest/globals';
-import { BusyMap } from '../../../shared/base/busy-map.ts';
+import { BusyMap } from '#shared/base/busy-map.ts';
 import { Prng } from '../../support/prng.ts';
 
 test('it has the entries that a Map has, in the same order', () => {

@@ -1,8 +1,8 @@
 // Goal: how events reach a machine: in order, one turn for what has gathered, never re-entered, and nothing after a broken
 // invariant. Method: a machine that writes down what it is given.
 import { describe, expect, test } from '@jest/globals';
-import { Inbox } from '../../../shared/base/inbox.ts';
-import type { Moment } from '../../../shared/base/step.ts';
+import { Inbox } from '#shared/base/inbox.ts';
+import type { Moment } from '#shared/base/step.ts';
 
 function rig(step: (event: string) => string[] = (event) => [event.toUpperCase()]): {
   inbox: Inbox<string, string>;

@@ -2,7 +2,7 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { describe, expect, test } from '@jest/globals';
 import * as fc from 'fast-check';
-import { RangeMap } from '../../../shared/base/range-map.ts';
+import { RangeMap } from '#shared/base/range-map.ts';
 import { collectGarbage } from '../../support/garbage.ts';
 
 fc.configureGlobal({ seed: 20261123, numRuns: 400 });

@@ -1,9 +1,9 @@
 /** The one retry loop: when it stops, and what it then says of the outcome (R15). The clock jumps over each wait. */
 import { expect, test } from '@jest/globals';
-import { Backoff } from '../../../shared/base/backoff.ts';
-import { SynodError } from '../../../shared/base/errors.ts';
-import { retry } from '../../../shared/base/retry.ts';
-import type { RetryOptions } from '../../../shared/base/retry.ts';
+import { Backoff } from '#shared/base/backoff.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import { retry } from '#shared/base/retry.ts';
+import type { RetryOptions } from '#shared/base/retry.ts';
 
 const DOWN = new SynodError('UNAVAILABLE', 'down');
 const LOST = new SynodError('UNAVAILABLE', 'lost', 'unknown');

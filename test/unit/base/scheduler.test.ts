@@ -1,6 +1,6 @@
 import { expect, test } from '@jest/globals';
-import { Scheduler } from '../../../shared/base/scheduler.ts';
-import { clientOf } from '../../../shared/base/tenant-queue.ts';
+import { Scheduler } from '#shared/base/scheduler.ts';
+import { clientOf } from '#shared/base/tenant-queue.ts';
 
 /** Each piece of work takes 4 ms, so three fill a slice. */
 function setUp() {

@@ -1,7 +1,7 @@
 // Goal: identities are SHA-256. Method: a known digest.
 import { describe, expect, test } from '@jest/globals';
-import { compareBytes } from '../../../shared/base/batch.ts';
-import { sha256 } from '../../../shared/base/sha256.ts';
+import { compareBytes } from '#shared/base/batch.ts';
+import { sha256 } from '#shared/base/sha256.ts';
 
 const hex = (bytes: Uint8Array): string => Buffer.from(bytes).toString('hex');
 

@@ -1,6 +1,6 @@
 /** Goal: periodic work wakes a process seldom, and together. Method: a clock that is moved by hand. */
 import { expect, test } from '@jest/globals';
-import { beatOf, everyBeat, Ticker } from '../../../shared/base/ticker.ts';
+import { beatOf, everyBeat, Ticker } from '#shared/base/ticker.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 
 function ticking(isBusy: (now: number) => boolean): { clock: ManualClock; ticker: Ticker; ticks: number[] } {

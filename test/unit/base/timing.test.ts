@@ -1,5 +1,5 @@
 import { expect, test } from '@jest/globals';
-import { DEFAULT_TIMING, RoundTrip } from '../../../shared/base/timing.ts';
+import { DEFAULT_TIMING, RoundTrip } from '#shared/base/timing.ts';
 
 test('a time limit rises above slow round trips, and returns to the setting after them', () => {
   const trip = new RoundTrip(DEFAULT_TIMING);

@@ -2,7 +2,7 @@
 import { expect, test } from '@jest/globals';
 import { standbyAdvice } from '../../../services/cli/commands/standbys.ts';
 import type { Context } from '../../../services/cli/context.ts';
-import { findEndpoints } from '../../../shared/ops/endpoints.ts';
+import { findEndpoints } from '#shared/ops/endpoints.ts';
 
 test.each([
   ['synod-acceptor-4.synod-acceptors.synod.svc.cluster.local', 'synod-acceptor-4.synod-acceptors:7101'],

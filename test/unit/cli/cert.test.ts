@@ -20,10 +20,10 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { connect, createServer } from 'node:tls';
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
-import { DAY_MS } from '../../../shared/base/timing.ts';
-import { issue, makeAuthority } from '../../../shared/ops/cert/authority.ts';
-import type { Pair } from '../../../shared/ops/cert/authority.ts';
-import { normalizeHosts, ipBytes } from '../../../shared/ops/cert/names.ts';
+import { DAY_MS } from '#shared/base/timing.ts';
+import { issue, makeAuthority } from '#shared/ops/cert/authority.ts';
+import type { Pair } from '#shared/ops/cert/authority.ts';
+import { normalizeHosts, ipBytes } from '#shared/ops/cert/names.ts';
 import { run } from '../../../services/cli/program.ts';
 
 let folder: string;

@@ -3,11 +3,11 @@ import { Server, ServerCredentials, status } from '@grpc/grpc-js';
 import type { sendUnaryData } from '@grpc/grpc-js';
 import { afterEach, describe, expect, jest, test } from '@jest/globals';
 import { parseChange } from '../../../services/cli/commands/change.ts';
-import { Acceptors } from '../../../shared/ops/configuration/acceptors.ts';
-import { checkNewcomers } from '../../../shared/ops/configuration/newcomers.ts';
-import { isLastChange, isSettling, progressOf } from '../../../shared/ops/configuration/progress.ts';
-import type { View } from '../../../shared/ops/configuration/progress.ts';
-import { showSecrets } from '../../../shared/rpc/keyring.ts';
+import { Acceptors } from '#shared/ops/configuration/acceptors.ts';
+import { checkNewcomers } from '#shared/ops/configuration/newcomers.ts';
+import { isLastChange, isSettling, progressOf } from '#shared/ops/configuration/progress.ts';
+import type { View } from '#shared/ops/configuration/progress.ts';
+import { showSecrets } from '#shared/rpc/keyring.ts';
 import {
   agreeingText,
   doneLines,
@@ -17,24 +17,21 @@ import {
   planLines,
   progressLines,
   risksOf,
-} from '../../../shared/ops/configuration/words.ts';
-import { Endpoints, findEndpoints } from '../../../shared/ops/endpoints.ts';
-import { pollMember } from '../../../shared/ops/gather.ts';
-import { successorOf } from '../../../shared/membership/configuration.ts';
-import type { Configuration } from '../../../shared/membership/configuration.ts';
-import { differencesOf } from '../../../shared/membership/differences.ts';
-import { findLatestConfiguration } from '../../../shared/ops/latest-configuration.ts';
-import type { Member, MemberResponse } from '../../../shared/ops/member.ts';
-import { endsLearning } from '../../../shared/ops/configuration/examine.ts';
-import { writeConfiguration } from '../../../shared/wire/codec/configuration.ts';
-import { writeStanding } from '../../../shared/wire/codec/succession.ts';
-import { LearnerLog } from '../../../shared/wire/gen/synod/v1/learner.ts';
-import { ConfigurationServiceService } from '../../../shared/wire/gen/synod/v1/configuration_service.ts';
-import type { GetResponse } from '../../../shared/wire/gen/synod/v1/configuration_service.ts';
-import {
-  LearnerServiceService,
-  LearnerServiceStatusResponse,
-} from '../../../shared/wire/gen/synod/v1/learner_service.ts';
+} from '#shared/ops/configuration/words.ts';
+import { Endpoints, findEndpoints } from '#shared/ops/endpoints.ts';
+import { pollMember } from '#shared/ops/gather.ts';
+import { successorOf } from '#shared/membership/configuration.ts';
+import type { Configuration } from '#shared/membership/configuration.ts';
+import { differencesOf } from '#shared/membership/differences.ts';
+import { findLatestConfiguration } from '#shared/ops/latest-configuration.ts';
+import type { Member, MemberResponse } from '#shared/ops/member.ts';
+import { endsLearning } from '#shared/ops/configuration/examine.ts';
+import { writeConfiguration } from '#shared/wire/codec/configuration.ts';
+import { writeStanding } from '#shared/wire/codec/succession.ts';
+import { LearnerLog } from '#shared/wire/gen/synod/v1/learner.ts';
+import { ConfigurationServiceService } from '#shared/wire/gen/synod/v1/configuration_service.ts';
+import type { GetResponse } from '#shared/wire/gen/synod/v1/configuration_service.ts';
+import { LearnerServiceService, LearnerServiceStatusResponse } from '#shared/wire/gen/synod/v1/learner_service.ts';
 import { firstOf, memberOf } from '../../support/configurations.ts';
 
 /** A disk such as `3b` is the second one of acceptor 3. */

@@ -13,37 +13,28 @@ import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globa
 import { proposeMany } from '../../../services/cli/commands/propose-many.ts';
 import { Printer } from '../../../services/cli/commands/propose-printer.ts';
 import type { Context } from '../../../services/cli/context.ts';
-import { findEndpoints, parseEndpoints } from '../../../shared/ops/endpoints.ts';
+import { findEndpoints, parseEndpoints } from '#shared/ops/endpoints.ts';
 import type { Io } from '../../../services/cli/io.ts';
 import { noLogsText } from '../../../services/cli/commands/log-rows.ts';
 import { run } from '../../../services/cli/program.ts';
 import { errorLine, EXIT, worseCode } from '../../../services/cli/exit.ts';
-import { SynodError } from '../../../shared/base/errors.ts';
-import { table } from '../../../shared/ops/table.ts';
-import { UsageError } from '../../../shared/base/usage.ts';
-import { ageText, bytesText, showName } from '../../../shared/ops/text.ts';
-import { linesOf, parseValue, showValue } from '../../../shared/ops/values.ts';
-import { SynodClient } from '../../../shared/client/client.ts';
-import { ClientError } from '../../../shared/client/index.ts';
-import type { ProposeStream, StreamAnswer } from '../../../shared/client/index.ts';
-import {
-  markBegun,
-  openDiskIdentity,
-  partOf,
-  readConfigurations,
-  writeConfigurations,
-} from '../../../shared/journal/index.ts';
-import { realClock } from '../../../shared/process/clock.ts';
-import { openDirectoryDisk } from '../../../shared/process/disk.ts';
-import { service } from '../../../shared/rpc/methods.ts';
-import { serve } from '../../../shared/rpc/serve.ts';
-import { VERSION } from '../../../shared/process/version.ts';
-import { Process } from '../../../shared/wire/gen/synod/v1/common.ts';
-import {
-  LearnerServiceService,
-  LearnerServiceStatusResponse,
-} from '../../../shared/wire/gen/synod/v1/learner_service.ts';
-import { ProposerServiceService } from '../../../shared/wire/gen/synod/v1/proposer_service.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import { table } from '#shared/ops/table.ts';
+import { UsageError } from '#shared/base/usage.ts';
+import { ageText, bytesText, showName } from '#shared/ops/text.ts';
+import { linesOf, parseValue, showValue } from '#shared/ops/values.ts';
+import { SynodClient } from '#shared/client/client.ts';
+import { ClientError } from '#shared/client/index.ts';
+import type { ProposeStream, StreamAnswer } from '#shared/client/index.ts';
+import { markBegun, openDiskIdentity, partOf, readConfigurations, writeConfigurations } from '#shared/journal/index.ts';
+import { realClock } from '#shared/process/clock.ts';
+import { openDirectoryDisk } from '#shared/process/disk.ts';
+import { service } from '#shared/rpc/methods.ts';
+import { serve } from '#shared/rpc/serve.ts';
+import { VERSION } from '#shared/process/version.ts';
+import { Process } from '#shared/wire/gen/synod/v1/common.ts';
+import { LearnerServiceService, LearnerServiceStatusResponse } from '#shared/wire/gen/synod/v1/learner_service.ts';
+import { ProposerServiceService } from '#shared/wire/gen/synod/v1/proposer_service.ts';
 import { silentLog } from '../../support/silent-log.ts';
 import { until } from '../../support/until.ts';
 import {

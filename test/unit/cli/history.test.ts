@@ -15,15 +15,15 @@ import { quantile, viewOf } from '../../../services/cli/commands/top-view.ts';
 import type { Sample } from '../../../services/cli/commands/top-view.ts';
 import type { Io, Screen } from '../../../services/cli/io.ts';
 import { run } from '../../../services/cli/program.ts';
-import { columnsOf, cutTo } from '../../../shared/ops/text.ts';
-import { formatProposalId, parseProposalId } from '../../../shared/client/proposal-id.ts';
-import type { ProposalRecord } from '../../../shared/wire/gen/synod/v1/history.ts';
-import { ProposerServiceService } from '../../../shared/wire/gen/synod/v1/proposer_service.ts';
+import { columnsOf, cutTo } from '#shared/ops/text.ts';
+import { formatProposalId, parseProposalId } from '#shared/client/proposal-id.ts';
+import type { ProposalRecord } from '#shared/wire/gen/synod/v1/history.ts';
+import { ProposerServiceService } from '#shared/wire/gen/synod/v1/proposer_service.ts';
 import type {
   HistoryRequest,
   HistoryResponse,
   ProposerServiceStatusResponse,
-} from '../../../shared/wire/gen/synod/v1/proposer_service.ts';
+} from '#shared/wire/gen/synod/v1/proposer_service.ts';
 import { BALLOT, BALLOT_TEXT, FakeLog, deadAddress, fakeAcceptor, fakeLearner } from '../../support/fake-roles.ts';
 import type { Fake } from '../../support/fake-roles.ts';
 

@@ -2,7 +2,7 @@
 import { parseEnv } from 'node:util';
 import { describe, expect, test } from '@jest/globals';
 import { changeLayout, describeSurvival, judgeLayout } from '../../../services/cli/hosts/layout.ts';
-import { assignGroups, parseHosts, placeMembers } from '../../../shared/ops/directory/hosts.ts';
+import { assignGroups, parseHosts, placeMembers } from '#shared/ops/directory/hosts.ts';
 import { ctl, initDirectory } from '../../support/init-directory.ts';
 
 const { pathOf, init, read, record, mark, all, changedBy } = initDirectory();

@@ -6,8 +6,8 @@ import { X509Certificate } from 'node:crypto';
 import { cpSync, mkdirSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { parseEnv } from 'node:util';
 import { expect, test } from '@jest/globals';
-import { issue, makeAuthority } from '../../../shared/ops/cert/authority.ts';
-import type { Pair } from '../../../shared/ops/cert/authority.ts';
+import { issue, makeAuthority } from '#shared/ops/cert/authority.ts';
+import type { Pair } from '#shared/ops/cert/authority.ts';
 import { LISTS, ctl, initDirectory, listsAt } from '../../support/init-directory.ts';
 import { NO_UTF8, ORDINARY, OTHER_ENCODINGS } from '../../support/saved.ts';
 

@@ -1,8 +1,8 @@
 /** Goal: a call to a store that fails says whether it may have changed something. Method: attempts that end without an answer. */
 import { expect, jest, test } from '@jest/globals';
-import { ClientError } from '../../../shared/client/errors.ts';
-import { withStore } from '../../../shared/client/store/client.ts';
-import { DeleteRangeRequest, KVService, RangeRequest } from '../../../shared/wire/gen-store/etcd/rpc.ts';
+import { ClientError } from '#shared/client/errors.ts';
+import { withStore } from '#shared/client/store/client.ts';
+import { DeleteRangeRequest, KVService, RangeRequest } from '#shared/wire/gen-store/etcd/rpc.ts';
 
 test('a read has no effect, and a deletion may have one', async () => {
   const outcomes = await withStore(

@@ -11,13 +11,13 @@ import { withEtcdRecords } from '../../../services/cli/store/etcd-file/read.ts';
 import { withEtcdFile } from '../../../services/cli/store/etcd-file/write.ts';
 import { askPassword } from '../../../services/cli/store/root-password.ts';
 import { fetchOrigin } from '../../../services/cli/store/source.ts';
-import type { Reason } from '../../../shared/base/reasons.ts';
-import { ClientError } from '../../../shared/client/errors.ts';
-import type { StoreClient } from '../../../shared/client/store/client.ts';
-import type { Recorded } from '../../../shared/kv/snapshot.ts';
-import { User } from '../../../shared/wire/gen-store/etcd/auth.ts';
-import { KeyValue } from '../../../shared/wire/gen-store/etcd/kv.ts';
-import { AuthService, KVService, RangeResponse } from '../../../shared/wire/gen-store/etcd/rpc.ts';
+import type { Reason } from '#shared/base/reasons.ts';
+import { ClientError } from '#shared/client/errors.ts';
+import type { StoreClient } from '#shared/client/store/client.ts';
+import type { Recorded } from '#shared/kv/snapshot.ts';
+import { User } from '#shared/wire/gen-store/etcd/auth.ts';
+import { KeyValue } from '#shared/wire/gen-store/etcd/kv.ts';
+import { AuthService, KVService, RangeResponse } from '#shared/wire/gen-store/etcd/rpc.ts';
 
 function recordsIn(pieces: Iterable<Uint8Array>): Promise<Recorded[]> {
   const file = Buffer.concat([...pieces]);

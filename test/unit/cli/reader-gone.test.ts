@@ -14,7 +14,7 @@ import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { Server, ServerCredentials } from '@grpc/grpc-js';
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
-import { LearnerServiceService } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
+import { LearnerServiceService } from '#shared/wire/gen/synod/v1/learner_service.ts';
 import { FakeLog, fakeProposer } from '../../support/fake-roles.ts';
 import type { FakeProposer } from '../../support/fake-roles.ts';
 

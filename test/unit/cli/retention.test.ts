@@ -4,15 +4,15 @@ import { Server, ServerCredentials } from '@grpc/grpc-js';
 import type { sendUnaryData } from '@grpc/grpc-js';
 import type { Io } from '../../../services/cli/io.ts';
 import { run } from '../../../services/cli/program.ts';
-import { SynodClient } from '../../../shared/client/client.ts';
-import { encodeJson } from '../../../shared/machine/json.ts';
-import { RETENTION_LOG } from '../../../shared/machine/machines.ts';
-import { LearnerLog } from '../../../shared/wire/gen/synod/v1/learner.ts';
-import type { LearnerServiceLogsResponse as Logs } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
+import { SynodClient } from '#shared/client/client.ts';
+import { encodeJson } from '#shared/machine/json.ts';
+import { RETENTION_LOG } from '#shared/machine/machines.ts';
+import { LearnerLog } from '#shared/wire/gen/synod/v1/learner.ts';
+import type { LearnerServiceLogsResponse as Logs } from '#shared/wire/gen/synod/v1/learner_service.ts';
 import {
   LearnerServiceService as service,
   LearnerServiceStatusResponse as Status,
-} from '../../../shared/wire/gen/synod/v1/learner_service.ts';
+} from '#shared/wire/gen/synod/v1/learner_service.ts';
 import { deadAddress } from '../../support/fake-roles.ts';
 
 const NOTHING = new Uint8Array(0);

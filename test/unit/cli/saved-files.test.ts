@@ -7,10 +7,10 @@ import type { Io } from '../../../services/cli/io.ts';
 import { givenPassword } from '../../../services/cli/store/root-password.ts';
 import { givenValue } from '../../../services/cli/store/shown.ts';
 import { consoleSettings, buildOptions } from '../../../services/console/config.ts';
-import { makeAuthority } from '../../../shared/ops/cert/authority.ts';
-import { certificatesIn } from '../../../shared/ops/cert/read.ts';
-import { readRecording, remarkLine } from '../../../shared/ops/trace/recording.ts';
-import { loadConfig } from '../../../shared/process/config/load.ts';
+import { makeAuthority } from '#shared/ops/cert/authority.ts';
+import { certificatesIn } from '#shared/ops/cert/read.ts';
+import { readRecording, remarkLine } from '#shared/ops/trace/recording.ts';
+import { loadConfig } from '#shared/process/config/load.ts';
 import { NO_UTF8, ORDINARY, OTHER_ENCODINGS } from '../../support/saved.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'synod-saved-'));

@@ -1,12 +1,12 @@
 /** Goal: what people read fits their terminal, loses nothing, and has colours only where they are wanted. */
 import { afterEach, expect, jest, test } from '@jest/globals';
 import { logsSummary, stoppedUnseen } from '../../../services/cli/commands/log-rows.ts';
-import { DEFAULT_STORE } from '../../../shared/machine/stores.ts';
-import { storeLog } from '../../../shared/kv/log.ts';
-import { placesOf } from '../../../shared/ops/store/served.ts';
-import type { Member } from '../../../shared/ops/gather.ts';
-import { logRows } from '../../../shared/ops/log-rows.ts';
-import type { LogRow } from '../../../shared/ops/log-rows.ts';
+import { DEFAULT_STORE } from '#shared/machine/stores.ts';
+import { storeLog } from '#shared/kv/log.ts';
+import { placesOf } from '#shared/ops/store/served.ts';
+import type { Member } from '#shared/ops/gather.ts';
+import { logRows } from '#shared/ops/log-rows.ts';
+import type { LogRow } from '#shared/ops/log-rows.ts';
 import { processIo } from '../../../services/cli/io.ts';
 import { Sheet } from '../../../services/cli/sheet.ts';
 

@@ -1,9 +1,9 @@
 /** Goal: `store move` refuses a group in which a store would survive fewer losses. */
 import { expect, test } from '@jest/globals';
 import { requireAsSafe } from '../../../services/cli/store/groups.ts';
-import { applyChange, NO_MEMBERS } from '../../../shared/membership/member-list.ts';
-import type { ListedMember } from '../../../shared/membership/member-list.ts';
-import type { Seen } from '../../../shared/ops/configuration/acceptors.ts';
+import { applyChange, NO_MEMBERS } from '#shared/membership/member-list.ts';
+import type { ListedMember } from '#shared/membership/member-list.ts';
+import type { Seen } from '#shared/ops/configuration/acceptors.ts';
 
 /** Three acceptors in the zones a, b and c. Each letter is the zone of a learner. */
 function move(from: string, to: string): () => void {

@@ -9,8 +9,8 @@ import {
   RangeResponse,
   WatchResponse,
   WatchService,
-} from '../../../shared/wire/gen-store/etcd/rpc.ts';
-import type { WatchRequest } from '../../../shared/wire/gen-store/etcd/rpc.ts';
+} from '#shared/wire/gen-store/etcd/rpc.ts';
+import type { WatchRequest } from '#shared/wire/gen-store/etcd/rpc.ts';
 import { synodctl } from '../../support/synodctl.ts';
 import { utf8 } from '../../support/store.ts';
 import { fakeAcceptor } from '../../support/fake-roles.ts';

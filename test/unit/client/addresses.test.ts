@@ -1,9 +1,9 @@
 /** Goal: a program without addresses finds the cluster where synodctl does, and a program with addresses is left alone. */
 import { afterEach, expect, jest, test } from '@jest/globals';
-import { parseEndpoints } from '../../../shared/ops/endpoints.ts';
-import { connect } from '../../../shared/client/index.ts';
-import { defaultAddresses, localStores } from '../../../shared/client/addresses.ts';
-import { locate } from '../../../shared/client/locate.ts';
+import { parseEndpoints } from '#shared/ops/endpoints.ts';
+import { connect } from '#shared/client/index.ts';
+import { defaultAddresses, localStores } from '#shared/client/addresses.ts';
+import { locate } from '#shared/client/locate.ts';
 
 const ENDPOINTS = 'acceptor=a:1,proposer=p:1,proposers=p:2,learner=dns:l:3,store=s:4,store=s:5';
 

@@ -3,9 +3,9 @@
  * wrong arguments.
  */
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
-import { connect } from '../../../shared/client/index.ts';
-import { followTrace, mergeTraces } from '../../../shared/client/trace.ts';
-import type { SynodClient } from '../../../shared/client/index.ts';
+import { connect } from '#shared/client/index.ts';
+import { followTrace, mergeTraces } from '#shared/client/trace.ts';
+import type { SynodClient } from '#shared/client/index.ts';
 import { FakeLog, fakeLearner, fakeProposer } from '../../support/fake-roles.ts';
 import type { FakeLearner, FakeProposer } from '../../support/fake-roles.ts';
 

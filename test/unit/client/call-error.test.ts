@@ -3,9 +3,9 @@
  * produces them.
  */
 import { expect, test } from '@jest/globals';
-import { connect } from '../../../shared/rpc/connection.ts';
-import { LearnerServiceService } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
-import { errorReader } from '../../../shared/client/errors.ts';
+import { connect } from '#shared/rpc/connection.ts';
+import { LearnerServiceService } from '#shared/wire/gen/synod/v1/learner_service.ts';
+import { errorReader } from '#shared/client/errors.ts';
 
 const INTERNAL = 13;
 const UNAVAILABLE = 14;

@@ -2,20 +2,20 @@
 import { Server, ServerCredentials, status } from '@grpc/grpc-js';
 import type { ServerUnaryCall, sendUnaryData } from '@grpc/grpc-js';
 import { afterEach, expect, jest, test } from '@jest/globals';
-import { LOCAL_READ_ADVICE } from '../../../shared/base/errors.ts';
-import { ClientError } from '../../../shared/client/errors.ts';
-import { StoreClient } from '../../../shared/client/store/client.ts';
-import { HeldLease } from '../../../shared/client/store/held.ts';
-import { withHint } from '../../../shared/client/store/errors.ts';
-import { Connection } from '../../../shared/rpc/connection.ts';
+import { LOCAL_READ_ADVICE } from '#shared/base/errors.ts';
+import { ClientError } from '#shared/client/errors.ts';
+import { StoreClient } from '#shared/client/store/client.ts';
+import { HeldLease } from '#shared/client/store/held.ts';
+import { withHint } from '#shared/client/store/errors.ts';
+import { Connection } from '#shared/rpc/connection.ts';
 import {
   ClusterService,
   KVService,
   MemberListResponse,
   PutRequest,
   PutResponse,
-} from '../../../shared/wire/gen-store/etcd/rpc.ts';
-import type { MemberListRequest } from '../../../shared/wire/gen-store/etcd/rpc.ts';
+} from '#shared/wire/gen-store/etcd/rpc.ts';
+import type { MemberListRequest } from '#shared/wire/gen-store/etcd/rpc.ts';
 import { deadAddress } from '../../support/fake-roles.ts';
 
 const PUT = PutRequest.fromPartial({ key: Buffer.from('a') });

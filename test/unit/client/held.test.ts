@@ -4,9 +4,9 @@
  */
 import { Transform } from 'node:stream';
 import { afterEach, beforeEach, expect, jest, test } from '@jest/globals';
-import { ClientError } from '../../../shared/client/index.ts';
-import type { StoreClient } from '../../../shared/client/store/client.ts';
-import { HeldLease } from '../../../shared/client/store/held.ts';
+import { ClientError } from '#shared/client/index.ts';
+import type { StoreClient } from '#shared/client/store/client.ts';
+import { HeldLease } from '#shared/client/store/held.ts';
 
 const TTL_MS = 30_000;
 const RENEWAL_MS = TTL_MS / 3;

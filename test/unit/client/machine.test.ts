@@ -2,7 +2,7 @@
 import { randomUUID } from 'node:crypto';
 import { describe, expect, test } from '@jest/globals';
 import { z } from 'zod';
-import { defineMachine, testMachine } from '../../../shared/client/machine/index.ts';
+import { defineMachine, testMachine } from '#shared/client/machine/index.ts';
 
 /** Defines a machine whose only command, `run`, calls `apply`. */
 const doing = (apply, more = {}) =>

@@ -4,12 +4,12 @@
  */
 import { readdirSync, readFileSync } from 'node:fs';
 import { expect, test } from '@jest/globals';
-import { SynodError } from '../../../shared/base/errors.ts';
-import { errorReader } from '../../../shared/client/errors.ts';
-import { endedWatchError, storeErrorReader } from '../../../shared/client/store/errors.ts';
-import { Refusal } from '../../../shared/kv/errors.ts';
-import { statusOf } from '../../../shared/wire/status.ts';
-import type { ReceivedStatus } from '../../../shared/wire/status.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import { errorReader } from '#shared/client/errors.ts';
+import { endedWatchError, storeErrorReader } from '#shared/client/store/errors.ts';
+import { Refusal } from '#shared/kv/errors.ts';
+import { statusOf } from '#shared/wire/status.ts';
+import type { ReceivedStatus } from '#shared/wire/status.ts';
 
 function received(error: SynodError): ReceivedStatus {
   const { code, details, trailers } = statusOf(error);

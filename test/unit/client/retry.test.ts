@@ -3,16 +3,16 @@
  * advance.
  */
 import { expect, jest, test } from '@jest/globals';
-import { Permit } from '../../../shared/base/budget.ts';
-import { DEFAULT_TIMING, RoundTrip } from '../../../shared/base/timing.ts';
-import { ClientError, abortedError } from '../../../shared/client/errors.ts';
-import { Failures } from '../../../shared/client/failures.ts';
-import { OutOfTime } from '../../../shared/client/waiting.ts';
-import { callMember } from '../../../shared/client/member-call.ts';
-import { Routes } from '../../../shared/client/routes.ts';
-import { OtherStores } from '../../../shared/client/store/errors.ts';
-import type { Connection } from '../../../shared/rpc/connection.ts';
-import { stoppedError } from '../../../shared/replica/damage.ts';
+import { Permit } from '#shared/base/budget.ts';
+import { DEFAULT_TIMING, RoundTrip } from '#shared/base/timing.ts';
+import { ClientError, abortedError } from '#shared/client/errors.ts';
+import { Failures } from '#shared/client/failures.ts';
+import { OutOfTime } from '#shared/client/waiting.ts';
+import { callMember } from '#shared/client/member-call.ts';
+import { Routes } from '#shared/client/routes.ts';
+import { OtherStores } from '#shared/client/store/errors.ts';
+import type { Connection } from '#shared/rpc/connection.ts';
+import { stoppedError } from '#shared/replica/damage.ts';
 import { limitsOf } from '../../support/fake-roles.ts';
 
 const WHY = 'connected to 1 of 3 acceptors';

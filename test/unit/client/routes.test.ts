@@ -4,15 +4,15 @@
  */
 import dns from 'node:dns';
 import { afterAll, afterEach, beforeAll, expect, jest, test } from '@jest/globals';
-import { askAny } from '../../../shared/ops/reach.ts';
+import { askAny } from '#shared/ops/reach.ts';
 import type { Context } from '../../../services/cli/context.ts';
-import { connect } from '../../../shared/client/index.ts';
-import { followTrace } from '../../../shared/client/trace.ts';
-import { ClientError } from '../../../shared/client/errors.ts';
-import { callMember } from '../../../shared/client/member-call.ts';
-import { reach, Routes } from '../../../shared/client/routes.ts';
-import { Connection, connect as connectTo } from '../../../shared/rpc/connection.ts';
-import { LearnerServiceService } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
+import { connect } from '#shared/client/index.ts';
+import { followTrace } from '#shared/client/trace.ts';
+import { ClientError } from '#shared/client/errors.ts';
+import { callMember } from '#shared/client/member-call.ts';
+import { reach, Routes } from '#shared/client/routes.ts';
+import { Connection, connect as connectTo } from '#shared/rpc/connection.ts';
+import { LearnerServiceService } from '#shared/wire/gen/synod/v1/learner_service.ts';
 import { swallower } from '../../support/swallower.ts';
 import type { Swallower } from '../../support/swallower.ts';
 import { until } from '../../support/until.ts';

@@ -1,8 +1,8 @@
 /** Goal: watches leave a connection whose learner is silent, but not one that is merely slow. */
 import { expect, test } from '@jest/globals';
-import { ClientError } from '../../../shared/client/errors.ts';
-import { Silence, SILENT_MS, SLOW_FOR_MS } from '../../../shared/client/store/silence.ts';
-import type { Connection } from '../../../shared/rpc/connection.ts';
+import { ClientError } from '#shared/client/errors.ts';
+import { Silence, SILENT_MS, SLOW_FOR_MS } from '#shared/client/store/silence.ts';
+import type { Connection } from '#shared/rpc/connection.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 
 function rig() {

@@ -1,7 +1,7 @@
 /** Goal: a subscription that no learner serves slows down, and says why. Method: its pauses, with a clock that the test sets. */
 import { expect, test } from '@jest/globals';
-import { ClientError } from '../../../shared/client/errors.ts';
-import { Pauses } from '../../../shared/client/subscription.ts';
+import { ClientError } from '#shared/client/errors.ts';
+import { Pauses } from '#shared/client/subscription.ts';
 
 const REFUSAL = new ClientError('UNAVAILABLE', 'the log is stopped', 'none', { address: '127.0.0.1:1' });
 

@@ -3,10 +3,10 @@
  */
 import { describe, expect, test } from '@jest/globals';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import type { Permit } from '../../../shared/base/budget.ts';
-import { Session } from '../../../shared/client/session.ts';
-import { Deadline } from '../../../shared/client/waiting.ts';
-import { Window } from '../../../shared/client/window.ts';
+import type { Permit } from '#shared/base/budget.ts';
+import { Session } from '#shared/client/session.ts';
+import { Deadline } from '#shared/client/waiting.ts';
+import { Window } from '#shared/client/window.ts';
 import { collectGarbage } from '../../support/garbage.ts';
 
 const MIB = 1024 * 1024;

@@ -8,17 +8,17 @@ import type { Survey } from '../../../services/console/server/members/view.ts';
 import { lossesNow, quorumsOf } from '../../../services/console/server/members/quorums.ts';
 import type { Standing } from '../../../services/console/server/members/quorums.ts';
 import { Live } from '../../../services/console/server/overview/live.ts';
-import { successorOf } from '../../../shared/membership/configuration.ts';
-import { quorumSystem } from '../../../shared/paxos/quorum/setting.ts';
-import type { Member } from '../../../shared/ops/member.ts';
-import { JournalStatus } from '../../../shared/wire/gen/synod/v1/acceptor.ts';
-import { AcceptorServiceStatusResponse } from '../../../shared/wire/gen/synod/v1/acceptor_service.ts';
-import { Process } from '../../../shared/wire/gen/synod/v1/common.ts';
-import { LearnerLog } from '../../../shared/wire/gen/synod/v1/learner.ts';
-import { LearnerServiceStatusResponse } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
-import { Leading, ProposerLog } from '../../../shared/wire/gen/synod/v1/proposer.ts';
-import { ProposerServiceStatusResponse } from '../../../shared/wire/gen/synod/v1/proposer_service.ts';
-import { readName, shellName, shellText, showName } from '../../../shared/ops/text.ts';
+import { successorOf } from '#shared/membership/configuration.ts';
+import { quorumSystem } from '#shared/paxos/quorum/setting.ts';
+import type { Member } from '#shared/ops/member.ts';
+import { JournalStatus } from '#shared/wire/gen/synod/v1/acceptor.ts';
+import { AcceptorServiceStatusResponse } from '#shared/wire/gen/synod/v1/acceptor_service.ts';
+import { Process } from '#shared/wire/gen/synod/v1/common.ts';
+import { LearnerLog } from '#shared/wire/gen/synod/v1/learner.ts';
+import { LearnerServiceStatusResponse } from '#shared/wire/gen/synod/v1/learner_service.ts';
+import { Leading, ProposerLog } from '#shared/wire/gen/synod/v1/proposer.ts';
+import { ProposerServiceStatusResponse } from '#shared/wire/gen/synod/v1/proposer_service.ts';
+import { readName, shellName, shellText, showName } from '#shared/ops/text.ts';
 import { firstOf, nextOf } from '../../support/configurations.ts';
 
 function standing(setting: string, size: number, out: number[] = [], full: number[] = []): Standing {

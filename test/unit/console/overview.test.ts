@@ -7,22 +7,19 @@ import { rowOf } from '../../../services/console/server/members/rows.ts';
 import { StatusPoller } from '../../../services/console/server/overview/poller.ts';
 import { Live } from '../../../services/console/server/overview/live.ts';
 import { recordedOverview } from '../../../services/console/server/overview/recorded.ts';
-import type { Traced } from '../../../shared/client/trace-merge.ts';
-import { withConfigured } from '../../../shared/ops/configured.ts';
-import { cutOffAmong } from '../../../shared/ops/configuration/examine.ts';
-import { Endpoints, findEndpoints } from '../../../shared/ops/endpoints.ts';
-import type { RoleName } from '../../../shared/ops/endpoints.ts';
-import { pollMember } from '../../../shared/ops/gather.ts';
-import { ON_WIRE } from '../../../shared/ops/member.ts';
-import type { Member, MemberResponse } from '../../../shared/ops/member.ts';
-import { readLine } from '../../../shared/ops/trace/recording.ts';
-import { areLearnersPartitioned } from '../../../shared/ops/diagnosis/links.ts';
-import { diagnose } from '../../../shared/ops/diagnosis/diagnose.ts';
-import {
-  AcceptorServiceService,
-  AcceptorServiceStatusResponse,
-} from '../../../shared/wire/gen/synod/v1/acceptor_service.ts';
-import { Leading } from '../../../shared/wire/gen/synod/v1/proposer.ts';
+import type { Traced } from '#shared/client/trace-merge.ts';
+import { withConfigured } from '#shared/ops/configured.ts';
+import { cutOffAmong } from '#shared/ops/configuration/examine.ts';
+import { Endpoints, findEndpoints } from '#shared/ops/endpoints.ts';
+import type { RoleName } from '#shared/ops/endpoints.ts';
+import { pollMember } from '#shared/ops/gather.ts';
+import { ON_WIRE } from '#shared/ops/member.ts';
+import type { Member, MemberResponse } from '#shared/ops/member.ts';
+import { readLine } from '#shared/ops/trace/recording.ts';
+import { areLearnersPartitioned } from '#shared/ops/diagnosis/links.ts';
+import { diagnose } from '#shared/ops/diagnosis/diagnose.ts';
+import { AcceptorServiceService, AcceptorServiceStatusResponse } from '#shared/wire/gen/synod/v1/acceptor_service.ts';
+import { Leading } from '#shared/wire/gen/synod/v1/proposer.ts';
 import { codesOf } from '../../support/diagnosis.ts';
 
 const ROLES: Readonly<Record<string, RoleName>> = { p: 'proposer', a: 'acceptor', l: 'learner' };

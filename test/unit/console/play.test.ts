@@ -12,14 +12,14 @@ import { withHealing } from '../../../services/console/server/play/tour.ts';
 import { parseFaultId, formatFaultId, toFaultLine } from '../../../services/console/server/play/words.ts';
 import { lastKnown } from '../../../services/console/server/polled.ts';
 import type { Processes, ConsoleContext } from '../../../services/console/server/route.ts';
-import { faults } from '../../../shared/client/faults.ts';
-import type { Fault } from '../../../shared/client/faults.ts';
-import { ClientError } from '../../../shared/client/index.ts';
-import { Stage } from '../../../shared/ops/demo/stage.ts';
-import type { Narrator } from '../../../shared/ops/demo/narrator.ts';
-import { parseEndpoints } from '../../../shared/ops/endpoints.ts';
-import type { Member, MemberResponse } from '../../../shared/ops/member.ts';
-import { verbatim } from '../../../shared/ops/language.ts';
+import { faults } from '#shared/client/faults.ts';
+import type { Fault } from '#shared/client/faults.ts';
+import { ClientError } from '#shared/client/index.ts';
+import { Stage } from '#shared/ops/demo/stage.ts';
+import type { Narrator } from '#shared/ops/demo/narrator.ts';
+import { parseEndpoints } from '#shared/ops/endpoints.ts';
+import type { Member, MemberResponse } from '#shared/ops/member.ts';
+import { verbatim } from '#shared/ops/language.ts';
 
 const acceptor = (id: number) => ({ role: 'acceptor', id }) as const;
 

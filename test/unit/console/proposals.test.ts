@@ -13,10 +13,10 @@ import type { Source } from '../../../services/console/server/proposals/source.t
 import { join as joinSteps } from '../../../services/console/server/proposals/stories.ts';
 import type { ReportedStep } from '../../../services/console/server/proposals/stories.ts';
 import type { ConsoleContext } from '../../../services/console/server/route.ts';
-import type { Traced } from '../../../shared/client/trace.ts';
-import { droppedLine, jsonLine, readLine, readRecording, remarkLine } from '../../../shared/ops/trace/recording.ts';
-import { writeTraceEvent } from '../../../shared/wire/codec/trace.ts';
-import { TraceServiceRecentResponse } from '../../../shared/wire/gen/synod/v1/trace_service.ts';
+import type { Traced } from '#shared/client/trace.ts';
+import { droppedLine, jsonLine, readLine, readRecording, remarkLine } from '#shared/ops/trace/recording.ts';
+import { writeTraceEvent } from '#shared/wire/codec/trace.ts';
+import { TraceServiceRecentResponse } from '#shared/wire/gen/synod/v1/trace_service.ts';
 
 const STORE = 'synod.machine.store.1';
 const ballot = '1.p1.9f86d081';

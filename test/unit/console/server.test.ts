@@ -14,10 +14,10 @@ import { LIMITS } from '../../../services/console/server/answer.ts';
 import { startConsole, allRoutes, recordingRoutes } from '../../../services/console/server/console.ts';
 import type { ConsoleOptions, RunningConsole } from '../../../services/console/server/console.ts';
 import type { AnyRoute, Call, ConsoleContext } from '../../../services/console/server/route.ts';
-import { SynodError } from '../../../shared/base/errors.ts';
-import { loadConfig } from '../../../shared/process/config/load.ts';
-import { createLogger } from '../../../shared/process/telemetry/logger.ts';
-import { UsageError } from '../../../shared/base/usage.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import { loadConfig } from '#shared/process/config/load.ts';
+import { createLogger } from '#shared/process/telemetry/logger.ts';
+import { UsageError } from '#shared/base/usage.ts';
 import { open, send } from '../../support/console-http.ts';
 
 const TOKEN = 'a-token-of-the-test';

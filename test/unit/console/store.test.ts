@@ -10,25 +10,20 @@ import type { Form, LockQueues, Search, Version } from '../../../services/consol
 import type { Call, ConsoleContext } from '../../../services/console/server/route.ts';
 import { storeRoutes } from '../../../services/console/server/store.ts';
 import { keyBytes, keyText, previewOf } from '../../../services/console/server/store/bytes.ts';
-import { pageKeyHistory } from '../../../shared/ops/store/history.ts';
-import type { Past } from '../../../shared/ops/store/history.ts';
+import { pageKeyHistory } from '#shared/ops/store/history.ts';
+import type { Past } from '#shared/ops/store/history.ts';
 import { followLines, LeaseIds } from '../../../services/console/server/store/leases.ts';
 import { FEEDS_MAX, OFFERED_MS, SharedClients } from '../../../services/console/server/store/sharing.ts';
 import { PAGE_ROWS, SEARCH_KEYS, listKeys, searchKeys } from '../../../services/console/server/store/tree.ts';
 import type { Seek } from '../../../services/console/server/store/tree.ts';
 import { parseDraft, formatVersion } from '../../../services/console/server/store/value.ts';
-import { ClientError } from '../../../shared/client/errors.ts';
-import { DEFAULT_STORE as FIRST_STORE } from '../../../shared/machine/stores.ts';
-import { KeyValue } from '../../../shared/wire/gen-store/etcd/kv.ts';
-import {
-  ClusterService,
-  KVService,
-  MemberListResponse,
-  RangeResponse,
-} from '../../../shared/wire/gen-store/etcd/rpc.ts';
+import { ClientError } from '#shared/client/errors.ts';
+import { DEFAULT_STORE as FIRST_STORE } from '#shared/machine/stores.ts';
+import { KeyValue } from '#shared/wire/gen-store/etcd/kv.ts';
+import { ClusterService, KVService, MemberListResponse, RangeResponse } from '#shared/wire/gen-store/etcd/rpc.ts';
 import { POD, enveloped, message } from '../../support/pod.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
-import { memo } from '../../../shared/process/memo.ts';
+import { memo } from '#shared/process/memo.ts';
 
 const KV = KeyValue.fromPartial({ modRevision: 2n });
 

@@ -3,10 +3,10 @@
  * where nobody else serves. Method: what the others say is set by the test, and its clock is moved.
  */
 import { beforeEach, describe, expect, test } from '@jest/globals';
-import { SynodError } from '../../../shared/base/errors.ts';
-import { Arrival } from '../../../shared/host/discovery/arrival.ts';
-import type { StatusSource, MemberStatus } from '../../../shared/host/discovery/arrival.ts';
-import { Role } from '../../../shared/wire/gen/synod/v1/common.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import { Arrival } from '#shared/host/discovery/arrival.ts';
+import type { StatusSource, MemberStatus } from '#shared/host/discovery/arrival.ts';
+import { Role } from '#shared/wire/gen/synod/v1/common.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 import { silentLog } from '../../support/silent-log.ts';
 

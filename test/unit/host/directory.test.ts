@@ -3,11 +3,11 @@
  * long. Method: a directory over a lookup and a clock that the test moves.
  */
 import { beforeEach, describe, expect, test } from '@jest/globals';
-import { SynodError } from '../../../shared/base/errors.ts';
-import { DnsDirectory, FixedDirectory, NoAnswer } from '../../../shared/host/discovery/directory.ts';
-import { memberNumber } from '../../../shared/process/config/values.ts';
-import type { DnsMember } from '../../../shared/host/discovery/directory.ts';
-import { fullNames, readSearch } from '../../../shared/host/discovery/dns-lookup.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import { DnsDirectory, FixedDirectory, NoAnswer } from '#shared/host/discovery/directory.ts';
+import { memberNumber } from '#shared/process/config/values.ts';
+import type { DnsMember } from '#shared/host/discovery/directory.ts';
+import { fullNames, readSearch } from '#shared/host/discovery/dns-lookup.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 
 const NAME = { kind: 'dns', host: 'synod-learner', service: 'grpc', port: undefined } as const;

@@ -3,10 +3,10 @@
  * clock in the test's hand, and callers without a network. `host.test.ts` has the whole way.
  */
 import { expect, test } from '@jest/globals';
-import { namesThisHost } from '../../../shared/rpc/server/socket.ts';
-import { FLAG, FRAME } from '../../../shared/rpc/server/frames.ts';
-import type { StatusSource } from '../../../shared/host/discovery/arrival.ts';
-import { Referral } from '../../../shared/host/discovery/referral.ts';
+import { namesThisHost } from '#shared/rpc/server/socket.ts';
+import { FLAG, FRAME } from '#shared/rpc/server/frames.ts';
+import type { StatusSource } from '#shared/host/discovery/arrival.ts';
+import { Referral } from '#shared/host/discovery/referral.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 import { FakeCaller, makeHub } from '../../support/fake-caller.ts';
 import { field, frame, headers } from '../../support/raw-client.ts';

@@ -1,11 +1,11 @@
 /** Goal: the recent past of a role can always be asked for. Method: the handler of Recent, without a server. */
 import { expect, test } from '@jest/globals';
-import { LIMITS } from '../../../shared/base/limits.ts';
-import { clientHeader } from '../../../shared/client/client.ts';
-import { Tracing } from '../../../shared/host/tracing.ts';
-import { RECENT_LIMITS } from '../../../shared/trace/recent.ts';
-import type { Call } from '../../../shared/wire/calls.ts';
-import { TraceServiceRecentResponse as Answer } from '../../../shared/wire/gen/synod/v1/trace_service.ts';
+import { LIMITS } from '#shared/base/limits.ts';
+import { clientHeader } from '#shared/client/client.ts';
+import { Tracing } from '#shared/host/tracing.ts';
+import { RECENT_LIMITS } from '#shared/trace/recent.ts';
+import type { Call } from '#shared/wire/calls.ts';
+import { TraceServiceRecentResponse as Answer } from '#shared/wire/gen/synod/v1/trace_service.ts';
 import { MemoryCall } from '../../support/calls.ts';
 import { silentLog } from '../../support/silent-log.ts';
 

@@ -5,8 +5,8 @@
  */
 import { describe, expect, test } from '@jest/globals';
 import { Prng } from '../../support/prng.ts';
-import type { Disk, DiskFile } from '../../../shared/base/disk.ts';
-import type { Journal } from '../../../shared/journal/port.ts';
+import type { Disk, DiskFile } from '#shared/base/disk.ts';
+import type { Journal } from '#shared/journal/port.ts';
 import { MemoryDisk } from '../../../services/local/embedded/memory-disk.ts';
 import { entry, open, positions, range, settled } from './support.ts';
 

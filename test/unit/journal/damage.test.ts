@@ -3,11 +3,11 @@
  * entries and never in the loss of an entry that a mark or a later record proves to be synced (R6).
  */
 import { beforeAll, describe, expect, test } from '@jest/globals';
-import { dumpJournal } from '../../../shared/journal/index.ts';
-import type { JournalReport } from '../../../shared/journal/index.ts';
-import { patternBytes, patternWord, SECTOR, seedOf } from '../../../shared/journal/record.ts';
-import type { TailEvidence, TailVerdict } from '../../../shared/journal/verdict.ts';
-import { judgeTail } from '../../../shared/journal/verdict.ts';
+import { dumpJournal } from '#shared/journal/index.ts';
+import type { JournalReport } from '#shared/journal/index.ts';
+import { patternBytes, patternWord, SECTOR, seedOf } from '#shared/journal/record.ts';
+import type { TailEvidence, TailVerdict } from '#shared/journal/verdict.ts';
+import { judgeTail } from '#shared/journal/verdict.ts';
 import { MemoryDisk } from '../../../services/local/embedded/memory-disk.ts';
 import { appendSynced, entry, open, options, positions, range, settled } from './support.ts';
 

@@ -1,6 +1,6 @@
 import { crc32 } from 'node:zlib';
 import { describe, expect, test } from '@jest/globals';
-import { markBegun, openDiskIdentity, readDiskIdentity } from '../../../shared/journal/index.ts';
+import { markBegun, openDiskIdentity, readDiskIdentity } from '#shared/journal/index.ts';
 import { Prng } from '../../support/prng.ts';
 import { MemoryDisk } from '../../../services/local/embedded/memory-disk.ts';
 import { settled } from './support.ts';

@@ -6,11 +6,11 @@ import { once } from 'node:events';
 import * as fs from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import type { Journal } from '../../../shared/journal/port.ts';
-import { openDirectoryDisk, readDirectoryDisk } from '../../../shared/process/disk.ts';
+import type { Journal } from '#shared/journal/port.ts';
+import { openDirectoryDisk, readDirectoryDisk } from '#shared/process/disk.ts';
 import { until } from '../../support/until.ts';
-import { lockDirectory } from '../../../shared/process/directory-lock.ts';
-import { verifyJournal } from '../../../shared/journal/index.ts';
+import { lockDirectory } from '#shared/process/directory-lock.ts';
+import { verifyJournal } from '#shared/journal/index.ts';
 import { entry, open, positions, range } from './support.ts';
 
 let folder: string;

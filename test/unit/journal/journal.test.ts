@@ -1,6 +1,6 @@
 import { describe, expect, test } from '@jest/globals';
 import { Prng } from '../../support/prng.ts';
-import { dumpJournal, verifyJournal } from '../../../shared/journal/index.ts';
+import { dumpJournal, verifyJournal } from '#shared/journal/index.ts';
 import { diskError, MemoryDisk } from '../../../services/local/embedded/memory-disk.ts';
 import { appendSynced, entry, open, positions, range, readAll, SEGMENT, settled } from './support.ts';
 

@@ -1,6 +1,6 @@
 /** One record to the byte: what is written is read, nothing else passes for a record, and preallocation is known by every word. */
 import { describe, expect, test } from '@jest/globals';
-import type { Place, RecordType } from '../../../shared/journal/record.ts';
+import type { Place, RecordType } from '#shared/journal/record.ts';
 import {
   eachEntry,
   entriesOf,
@@ -15,7 +15,7 @@ import {
   seedOf,
   VERSION,
   writeRecord,
-} from '../../../shared/journal/record.ts';
+} from '#shared/journal/record.ts';
 
 const SEED = seedOf('a disk');
 const PLACE: Place = { segment: 3, offset: 2 * SECTOR, first: 2 ** 40 + 7, oldest: 2, previous: 0xfedcba98 };

@@ -3,24 +3,18 @@
  * is whole or nobody's. Method: a disk in memory, which also dies between any two operations; the acceptor that ships reads it back.
  */
 import { beforeEach, describe, expect, test } from '@jest/globals';
-import { tombstoneOf } from '../../../shared/base/tombstone.ts';
-import { Batch } from '../../../shared/base/batch.ts';
+import { tombstoneOf } from '#shared/base/tombstone.ts';
+import { Batch } from '#shared/base/batch.ts';
 import { Prng } from '../../support/prng.ts';
-import {
-  openJournal,
-  openDiskIdentity,
-  readRoster,
-  verifyJournal,
-  writeRestored,
-} from '../../../shared/journal/index.ts';
-import type { RestoredAcceptor } from '../../../shared/journal/index.ts';
-import { Acceptor } from '../../../shared/paxos/acceptor/acceptor.ts';
-import { CLASSIC, type Ballot } from '../../../shared/paxos/ballot.ts';
-import { contradiction } from '../../../shared/membership/introduction.ts';
-import type { FromAcceptor, Prepare } from '../../../shared/paxos/messages.ts';
-import type { Disk } from '../../../shared/base/disk.ts';
+import { openJournal, openDiskIdentity, readRoster, verifyJournal, writeRestored } from '#shared/journal/index.ts';
+import type { RestoredAcceptor } from '#shared/journal/index.ts';
+import { Acceptor } from '#shared/paxos/acceptor/acceptor.ts';
+import { CLASSIC, type Ballot } from '#shared/paxos/ballot.ts';
+import { contradiction } from '#shared/membership/introduction.ts';
+import type { FromAcceptor, Prepare } from '#shared/paxos/messages.ts';
+import type { Disk } from '#shared/base/disk.ts';
 import { replay } from '../../../services/acceptor/node.ts';
-import { decodeRecord } from '../../../shared/wire/codec/record.ts';
+import { decodeRecord } from '#shared/wire/codec/record.ts';
 import { MemoryDisk } from '../../../services/local/embedded/memory-disk.ts';
 
 const OWNER = { cluster: 'new', configuration: '0123456789abcdef', role: 'acceptor', id: 2 } as const;

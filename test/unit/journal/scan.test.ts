@@ -4,17 +4,9 @@
  */
 import { beforeAll, describe, expect, test } from '@jest/globals';
 import { crc32 } from 'node:zlib';
-import { dumpJournal } from '../../../shared/journal/index.ts';
-import {
-  HEADER,
-  patternBytes,
-  patternWord,
-  readHeader,
-  SECTOR,
-  seedOf,
-  writeRecord,
-} from '../../../shared/journal/record.ts';
-import { refusalError, type Verdict } from '../../../shared/journal/verdict.ts';
+import { dumpJournal } from '#shared/journal/index.ts';
+import { HEADER, patternBytes, patternWord, readHeader, SECTOR, seedOf, writeRecord } from '#shared/journal/record.ts';
+import { refusalError, type Verdict } from '#shared/journal/verdict.ts';
 import { MemoryDisk } from '../../../services/local/embedded/memory-disk.ts';
 import { appendSynced, entry, open, options, settled } from './support.ts';
 

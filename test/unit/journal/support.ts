@@ -1,9 +1,9 @@
 /** A journal on a disk in memory, with segments so small that a few entries fill one. */
-import type { OpenedJournal } from '../../../shared/journal/index.ts';
-import { openJournal } from '../../../shared/journal/index.ts';
-import type { JournalOptions } from '../../../shared/journal/index.ts';
-import type { Disk } from '../../../shared/base/disk.ts';
-import type { Journal } from '../../../shared/journal/port.ts';
+import type { OpenedJournal } from '#shared/journal/index.ts';
+import { openJournal } from '#shared/journal/index.ts';
+import type { JournalOptions } from '#shared/journal/index.ts';
+import type { Disk } from '#shared/base/disk.ts';
+import type { Journal } from '#shared/journal/port.ts';
 
 export const SEGMENT = 16 * 1024;
 export const IDENTITY = { cluster: 'test', acceptor: 1, disk: '0123456789abcdef0123456789abcdef' };

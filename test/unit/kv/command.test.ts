@@ -1,9 +1,9 @@
 /** Goal: a command carries each request as it was sent, with its time and user, and no request can alter another. Method: bytes. */
 import { expect, test } from '@jest/globals';
-import { decodeChange, decodeCommand, STORE_VERSION } from '../../../shared/kv/command.ts';
-import type { Request } from '../../../shared/kv/command.ts';
-import { PutRequest } from '../../../shared/wire/gen-store/etcd/rpc.ts';
-import * as Wire from '../../../shared/wire/gen-store/synod/store/v2/command.ts';
+import { decodeChange, decodeCommand, STORE_VERSION } from '#shared/kv/command.ts';
+import type { Request } from '#shared/kv/command.ts';
+import { PutRequest } from '#shared/wire/gen-store/etcd/rpc.ts';
+import * as Wire from '#shared/wire/gen-store/synod/store/v2/command.ts';
 import { commandOf, requestOf, TestStore, text, utf8 } from '../../support/store.ts';
 
 test('events record the time of their command and the user of their request', () => {

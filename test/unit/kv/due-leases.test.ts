@@ -1,7 +1,7 @@
 /** Goal: leases that are over and events that were compacted do not wait for a timer, and otherwise the log stays quiet. Method: one learner, on a clock that the test moves. */
 import { expect, test } from '@jest/globals';
-import { isSwept } from '../../../shared/kv/compaction.ts';
-import { PutRequest } from '../../../shared/wire/gen-store/etcd/rpc.ts';
+import { isSwept } from '#shared/kv/compaction.ts';
+import { PutRequest } from '#shared/wire/gen-store/etcd/rpc.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 import { StoreLog } from '../../support/store-log.ts';
 import { requestOf, TestStore, utf8 } from '../../support/store.ts';

@@ -4,11 +4,11 @@
  */
 import { afterEach, expect, jest, test } from '@jest/globals';
 import { hashToken } from '../../../services/learner/etcd/logins.ts';
-import type { Change } from '../../../shared/kv/command.ts';
+import type { Change } from '#shared/kv/command.ts';
 import { leaseService } from '../../../services/learner/etcd/lease.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 import { servedStore, StoreLog } from '../../support/store-log.ts';
-import type { Call } from '../../../shared/wire/calls.ts';
+import type { Call } from '#shared/wire/calls.ts';
 
 const add = (name: string, hashedPassword: string): Change => ({
   $case: 'userAdd',

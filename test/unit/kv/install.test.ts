@@ -3,13 +3,13 @@
  * commands over rows in memory.
  */
 import { beforeEach, describe, expect, test } from '@jest/globals';
-import { LIMITS } from '../../../shared/base/limits.ts';
-import { firstRevisionAfter, revisionOfTime, SKIPPED_REVISIONS } from '../../../shared/kv/first-revision.ts';
-import { COMMON, generationIn, KIND } from '../../../shared/kv/rows.ts';
-import type { Recorded } from '../../../shared/kv/snapshot.ts';
-import { Event, Event_EventType, KeyValue } from '../../../shared/wire/gen-store/etcd/kv.ts';
-import { Member } from '../../../shared/wire/gen-store/etcd/rpc.ts';
-import type { InstallRequest, InstallResponse } from '../../../shared/wire/gen-store/synod/store/v1/install.ts';
+import { LIMITS } from '#shared/base/limits.ts';
+import { firstRevisionAfter, revisionOfTime, SKIPPED_REVISIONS } from '#shared/kv/first-revision.ts';
+import { COMMON, generationIn, KIND } from '#shared/kv/rows.ts';
+import type { Recorded } from '#shared/kv/snapshot.ts';
+import { Event, Event_EventType, KeyValue } from '#shared/wire/gen-store/etcd/kv.ts';
+import { Member } from '#shared/wire/gen-store/etcd/rpc.ts';
+import type { InstallRequest, InstallResponse } from '#shared/wire/gen-store/synod/store/v1/install.ts';
 import { requestOf, TestStore, utf8 } from '../../support/store.ts';
 
 const NOW = Date.UTC(2027, 0, 1);

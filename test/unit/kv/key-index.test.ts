@@ -1,6 +1,6 @@
 /** Goal: the index never confuses two keys, whatever its hints say. Method: random claims and deletions, compared with a Map. */
 import { expect, test } from '@jest/globals';
-import { KeyIndex } from '../../../shared/kv/key-index.ts';
+import { KeyIndex } from '#shared/kv/key-index.ts';
 import { Prng } from '../../support/prng.ts';
 
 test.each([1, 2, 3])('it agrees with a Map while it grows and reuses entries (seed %i)', (seed) => {

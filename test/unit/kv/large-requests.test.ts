@@ -4,14 +4,14 @@
  */
 import { describe, expect, test } from '@jest/globals';
 import { Watches } from '../../../services/learner/etcd/watches.ts';
-import { Answer } from '../../../shared/kv/answer.ts';
-import { boundsOf } from '../../../shared/kv/bounds.ts';
-import type { Request } from '../../../shared/kv/command.ts';
-import { Refusal } from '../../../shared/kv/errors.ts';
-import { KEYS_MAX } from '../../../shared/kv/limits.ts';
-import { Reader } from '../../../shared/kv/reader.ts';
-import { atOnce } from '../../../shared/kv/steps.ts';
-import { RangeRequest } from '../../../shared/wire/gen-store/etcd/rpc.ts';
+import { Answer } from '#shared/kv/answer.ts';
+import { boundsOf } from '#shared/kv/bounds.ts';
+import type { Request } from '#shared/kv/command.ts';
+import { Refusal } from '#shared/kv/errors.ts';
+import { KEYS_MAX } from '#shared/kv/limits.ts';
+import { Reader } from '#shared/kv/reader.ts';
+import { atOnce } from '#shared/kv/steps.ts';
+import { RangeRequest } from '#shared/wire/gen-store/etcd/rpc.ts';
 import { budgetOf } from '../../support/budget.ts';
 import { stepping } from '../../support/stepping.ts';
 import { commandOf, requestOf, TestStore, text, utf8 } from '../../support/store.ts';

@@ -4,9 +4,9 @@
  */
 import { expect, test } from '@jest/globals';
 import { KEEP_ALIVE } from '../../../services/learner/etcd/keep-alive.ts';
-import { packIds } from '../../../shared/kv/leases.ts';
-import { KIND } from '../../../shared/kv/rows.ts';
-import { LeaseKeepAliveResponse, ResponseHeader } from '../../../shared/wire/gen-store/etcd/rpc.ts';
+import { packIds } from '#shared/kv/leases.ts';
+import { KIND } from '#shared/kv/rows.ts';
+import { LeaseKeepAliveResponse, ResponseHeader } from '#shared/wire/gen-store/etcd/rpc.ts';
 import { Prng } from '../../support/prng.ts';
 import { requestOf, TestStore } from '../../support/store.ts';
 

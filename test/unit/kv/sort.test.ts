@@ -1,12 +1,12 @@
 /** Goal: sorting by value lets others have their turn, and gives the order of a plain sort. Method: the steps of a Range are counted. */
 import { expect, test } from '@jest/globals';
-import { Answer } from '../../../shared/kv/answer.ts';
-import { Reader } from '../../../shared/kv/reader.ts';
+import { Answer } from '#shared/kv/answer.ts';
+import { Reader } from '#shared/kv/reader.ts';
 import {
   RangeRequest,
   RangeRequest_SortOrder as Order,
   RangeRequest_SortTarget as Target,
-} from '../../../shared/wire/gen-store/etcd/rpc.ts';
+} from '#shared/wire/gen-store/etcd/rpc.ts';
 import { TestStore, text, utf8 } from '../../support/store.ts';
 
 /** Values in mixed order, many of them equal, after a common beginning of `common` bytes. */

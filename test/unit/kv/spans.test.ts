@@ -1,6 +1,6 @@
 /** Goal: packed permissions allow exactly what was granted. Method: random ranges over a few keys, compared key by key. */
 import { expect, test } from '@jest/globals';
-import { Spans } from '../../../shared/kv/spans.ts';
+import { Spans } from '#shared/kv/spans.ts';
 import { Prng } from '../../support/prng.ts';
 
 /** In their order. A range that ends behind the last one has no end. */

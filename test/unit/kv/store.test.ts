@@ -1,10 +1,10 @@
 /** Goal: a store answers as etcd does, point by point. Method: its commands over rows in memory. */
 import { describe, expect, jest, test } from '@jest/globals';
-import type { Request } from '../../../shared/kv/command.ts';
-import type { Caller } from '../../../shared/kv/access.ts';
-import { ALL_KEYS } from '../../../shared/kv/bounds.ts';
-import { packIds } from '../../../shared/kv/leases.ts';
-import { Permission, Permission_Type } from '../../../shared/wire/gen-store/etcd/auth.ts';
+import type { Request } from '#shared/kv/command.ts';
+import type { Caller } from '#shared/kv/access.ts';
+import { ALL_KEYS } from '#shared/kv/bounds.ts';
+import { packIds } from '#shared/kv/leases.ts';
+import { Permission, Permission_Type } from '#shared/wire/gen-store/etcd/auth.ts';
 import {
   Compare,
   Compare_CompareResult,
@@ -14,10 +14,10 @@ import {
   RangeRequest_SortTarget,
   RequestOp,
   TxnRequest,
-} from '../../../shared/wire/gen-store/etcd/rpc.ts';
-import type { TxnResponse } from '../../../shared/wire/gen-store/etcd/rpc.ts';
-import { checkTxn } from '../../../shared/kv/checks.ts';
-import { KIND } from '../../../shared/kv/rows.ts';
+} from '#shared/wire/gen-store/etcd/rpc.ts';
+import type { TxnResponse } from '#shared/wire/gen-store/etcd/rpc.ts';
+import { checkTxn } from '#shared/kv/checks.ts';
+import { KIND } from '#shared/kv/rows.ts';
 import { requestOf, shown, TestStore, utf8 } from '../../support/store.ts';
 
 const putOp = (key: string, value: string): RequestOp =>

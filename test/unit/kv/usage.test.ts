@@ -1,8 +1,8 @@
 /** Goal: leases, users and roles cannot grow without end. Method: a store in memory that is filled up to its limits. */
 import { expect, test } from '@jest/globals';
-import { LEASES_MAX } from '../../../shared/kv/leases.ts';
-import { KIND } from '../../../shared/kv/rows.ts';
-import { USERS_BYTES_MAX } from '../../../shared/kv/users.ts';
+import { LEASES_MAX } from '#shared/kv/leases.ts';
+import { KIND } from '#shared/kv/rows.ts';
+import { USERS_BYTES_MAX } from '#shared/kv/users.ts';
 import { requestOf, TestStore, utf8 } from '../../support/store.ts';
 
 const FULL = 'too many users, roles and permissions';

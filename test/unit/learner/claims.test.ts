@@ -1,7 +1,7 @@
 /** Goal: a learner leaves an address to another learner only if that one would serve a store there now. Method: lists of claims. */
 import { expect, test } from '@jest/globals';
 import { presentClaims } from '../../../services/learner/etcd/grpc/claims.ts';
-import { DEFAULT_STORE } from '../../../shared/machine/stores.ts';
+import { DEFAULT_STORE } from '#shared/machine/stores.ts';
 
 const claim = (number: number, port: number, at: number) => ({
   entry: { ...DEFAULT_STORE, number, port },

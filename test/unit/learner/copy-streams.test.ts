@@ -2,8 +2,8 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { expect, test } from '@jest/globals';
 import { inTime, serveCopy } from '../../../services/learner/grpc/copies.ts';
-import { messageOf } from '../../../shared/base/errors.ts';
-import type { SynodError } from '../../../shared/base/errors.ts';
+import { messageOf } from '#shared/base/errors.ts';
+import type { SynodError } from '#shared/base/errors.ts';
 import { MemoryStream } from '../../support/calls.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 

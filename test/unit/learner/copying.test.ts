@@ -5,8 +5,8 @@ import { Copier } from '../../../services/learner/copy/copier.ts';
 import type { CopierPorts } from '../../../services/learner/copy/copier.ts';
 import type { ReceivingNode } from '../../../services/learner/copy/receive.ts';
 import { FollowedLog } from '../../../services/learner/followed-log.ts';
-import { SynodError } from '../../../shared/base/errors.ts';
-import type { Copy, CopyQuery } from '../../../shared/replica/parts.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import type { Copy, CopyQuery } from '#shared/replica/parts.ts';
 import { silentLog } from '../../support/silent-log.ts';
 import { ungrouped } from '../../support/placement.ts';
 

@@ -2,8 +2,8 @@
 import { expect, jest, test } from '@jest/globals';
 import { Defragmenter } from '../../../services/learner/trim/defragmenter.ts';
 import { MemoryDisk, openMemoryReplica } from '../../../services/local/embedded/memory-replica.ts';
-import { SynodError } from '../../../shared/base/errors.ts';
-import { DEFAULT_TIMING as timing } from '../../../shared/base/timing.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import { DEFAULT_TIMING as timing } from '#shared/base/timing.ts';
 import { schedulerOn } from '../../support/learner-ports.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 import { silentLog } from '../../support/silent-log.ts';

@@ -3,16 +3,16 @@
  * acceptors by hand.
  */
 import { expect, jest, test } from '@jest/globals';
-import type { Learner } from '../../../shared/paxos/learner.ts';
-import { encodeJson } from '../../../shared/machine/json.ts';
+import type { Learner } from '#shared/paxos/learner.ts';
+import { encodeJson } from '#shared/machine/json.ts';
 import { EndedLogs } from '../../../services/learner/trim/ended.ts';
 import type { Acceptors } from '../../../services/learner/acceptors.ts';
-import { encodeEntry } from '../../../shared/machine/entry.ts';
-import { RETENTION_LOG } from '../../../shared/machine/machines.ts';
-import { retention } from '../../../shared/machine/retention.ts';
-import { LIMITS } from '../../../shared/base/limits.ts';
-import { Batch } from '../../../shared/base/batch.ts';
-import { majority } from '../../../shared/paxos/quorum/quorum.ts';
+import { encodeEntry } from '#shared/machine/entry.ts';
+import { RETENTION_LOG } from '#shared/machine/machines.ts';
+import { retention } from '#shared/machine/retention.ts';
+import { LIMITS } from '#shared/base/limits.ts';
+import { Batch } from '#shared/base/batch.ts';
+import { majority } from '#shared/paxos/quorum/quorum.ts';
 import { applyAll, MemoryDisk, openMemoryReplica } from '../../../services/local/embedded/memory-replica.ts';
 import { BALLOT, clientOf, IDENTITY, open } from '../replica/support.ts';
 

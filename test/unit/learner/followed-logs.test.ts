@@ -3,10 +3,10 @@ import { beforeEach, expect, jest, test } from '@jest/globals';
 import { FollowedLogs } from '../../../services/learner/followed-logs.ts';
 import type { LogEvent } from '../../../services/learner/followed-logs.ts';
 import { applyAll, MemoryDisk, openMemoryReplica } from '../../../services/local/embedded/memory-replica.ts';
-import { Learner } from '../../../shared/paxos/learner.ts';
-import { majority } from '../../../shared/paxos/quorum/quorum.ts';
-import type { Replica } from '../../../shared/replica/replica.ts';
-import type { Stopped } from '../../../shared/replica/types.ts';
+import { Learner } from '#shared/paxos/learner.ts';
+import { majority } from '#shared/paxos/quorum/quorum.ts';
+import type { Replica } from '#shared/replica/replica.ts';
+import type { Stopped } from '#shared/replica/types.ts';
 import { silentLog } from '../../support/silent-log.ts';
 import { batchesOf, IDENTITY, someLog } from '../replica/support.ts';
 

@@ -2,9 +2,9 @@
 import { expect, test } from '@jest/globals';
 import { Agreement } from '../../../services/learner/compare/agreement.ts';
 import { Placement } from '../../../services/learner/placement.ts';
-import { storeLog } from '../../../shared/kv/log.ts';
-import { applyChange, NO_MEMBERS } from '../../../shared/membership/member-list.ts';
-import type { ClusterMembers } from '../../../shared/membership/member-list.ts';
+import { storeLog } from '#shared/kv/log.ts';
+import { applyChange, NO_MEMBERS } from '#shared/membership/member-list.ts';
+import type { ClusterMembers } from '#shared/membership/member-list.ts';
 import { silentLog } from '../../support/silent-log.ts';
 
 const STORE = storeLog(2);

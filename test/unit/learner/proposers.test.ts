@@ -3,15 +3,12 @@ import { Server, ServerCredentials, status } from '@grpc/grpc-js';
 import type { sendUnaryData } from '@grpc/grpc-js';
 import { afterEach, expect, jest, test } from '@jest/globals';
 import { ProposerLinks } from '../../../services/learner/grpc/proposers.ts';
-import { ClientError } from '../../../shared/client/errors.ts';
-import type { MemberStatus } from '../../../shared/host/discovery/arrival.ts';
-import type { Directory, Watcher } from '../../../shared/host/discovery/directory.ts';
-import { Member } from '../../../shared/host/member.ts';
-import type { MemberPorts } from '../../../shared/host/member.ts';
-import {
-  ProposerServiceService,
-  ProposerServiceStatusResponse,
-} from '../../../shared/wire/gen/synod/v1/proposer_service.ts';
+import { ClientError } from '#shared/client/errors.ts';
+import type { MemberStatus } from '#shared/host/discovery/arrival.ts';
+import type { Directory, Watcher } from '#shared/host/discovery/directory.ts';
+import { Member } from '#shared/host/member.ts';
+import type { MemberPorts } from '#shared/host/member.ts';
+import { ProposerServiceService, ProposerServiceStatusResponse } from '#shared/wire/gen/synod/v1/proposer_service.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 import { silentLog } from '../../support/silent-log.ts';
 import { until } from '../../support/until.ts';

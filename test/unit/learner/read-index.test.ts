@@ -3,10 +3,10 @@
  * Method: the real class with a clock that is driven and acceptors that answer when the test says so.
  */
 import { describe, expect, test } from '@jest/globals';
-import { ENDED_TIP } from '../../../shared/paxos/messages.ts';
-import { majority } from '../../../shared/paxos/quorum/quorum.ts';
+import { ENDED_TIP } from '#shared/paxos/messages.ts';
+import { majority } from '#shared/paxos/quorum/quorum.ts';
 import { ReadIndex } from '../../../services/learner/read-index.ts';
-import type { Clock } from '../../../shared/base/clock.ts';
+import type { Clock } from '#shared/base/clock.ts';
 
 class ManualClock implements Clock {
   #now = 0;

@@ -2,13 +2,13 @@
 import { expect, test } from '@jest/globals';
 import { ReplicatedLogs } from '../../../services/learner/replicated-log.ts';
 import type { Deadline, Proposals, StreamEvent, StreamHello } from '../../../services/learner/replicated-log.ts';
-import { SynodError } from '../../../shared/base/errors.ts';
-import type { Code, Outcome } from '../../../shared/base/errors.ts';
-import { LIMITS } from '../../../shared/base/limits.ts';
-import { DEFAULT_TIMING } from '../../../shared/base/timing.ts';
-import { storeLog } from '../../../shared/kv/log.ts';
-import { clientIdOf } from '../../../shared/machine/client-id.ts';
-import type { LogProgress, Stopped } from '../../../shared/replica/types.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import type { Code, Outcome } from '#shared/base/errors.ts';
+import { LIMITS } from '#shared/base/limits.ts';
+import { DEFAULT_TIMING } from '#shared/base/timing.ts';
+import { storeLog } from '#shared/kv/log.ts';
+import { clientIdOf } from '#shared/machine/client-id.ts';
+import type { LogProgress, Stopped } from '#shared/replica/types.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 
 const LOG = storeLog(1);

@@ -1,7 +1,7 @@
 import { expect, test } from '@jest/globals';
 import { ReportedBackup } from '../../../services/learner/reported-backup.ts';
-import { SynodError } from '../../../shared/base/errors.ts';
-import type { ClusterFacts } from '../../../shared/machine/cluster-facts.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import type { ClusterFacts } from '#shared/machine/cluster-facts.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 
 const report = {

@@ -5,31 +5,25 @@
 import { createHash } from 'node:crypto';
 import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals';
 import { UNSAVED_BYTES } from '../../../services/learner/trim/retention.ts';
-import { Batch } from '../../../shared/base/batch.ts';
-import { encodeCommand, encodeRequest } from '../../../shared/kv/command.ts';
-import { storeLog } from '../../../shared/kv/log.ts';
-import { atOnce } from '../../../shared/kv/steps.ts';
-import { encodeEntry } from '../../../shared/machine/entry.ts';
-import { isStoreLog } from '../../../shared/machine/stores.ts';
-import { PutRequest } from '../../../shared/wire/gen-store/etcd/rpc.ts';
-import { counters } from '../../../shared/machine/counters.ts';
-import type { Entry } from '../../../shared/machine/entry.ts';
-import {
-  machineLog,
-  MACHINES,
-  machinesByLog,
-  RETENTION_LOG,
-  sessionOpening,
-} from '../../../shared/machine/machines.ts';
-import { retention } from '../../../shared/machine/retention.ts';
-import { Session } from '../../../shared/machine/session.ts';
-import type { CopyPart } from '../../../shared/replica/parts.ts';
+import { Batch } from '#shared/base/batch.ts';
+import { encodeCommand, encodeRequest } from '#shared/kv/command.ts';
+import { storeLog } from '#shared/kv/log.ts';
+import { atOnce } from '#shared/kv/steps.ts';
+import { encodeEntry } from '#shared/machine/entry.ts';
+import { isStoreLog } from '#shared/machine/stores.ts';
+import { PutRequest } from '#shared/wire/gen-store/etcd/rpc.ts';
+import { counters } from '#shared/machine/counters.ts';
+import type { Entry } from '#shared/machine/entry.ts';
+import { machineLog, MACHINES, machinesByLog, RETENTION_LOG, sessionOpening } from '#shared/machine/machines.ts';
+import { retention } from '#shared/machine/retention.ts';
+import { Session } from '#shared/machine/session.ts';
+import type { CopyPart } from '#shared/replica/parts.ts';
 import { LearnerNode } from '../../../services/learner/node.ts';
 import type { LearnerNodePorts } from '../../../services/learner/node.ts';
-import { majority } from '../../../shared/paxos/quorum/quorum.ts';
-import { COPY_LAYOUT } from '../../../shared/replica/copies.ts';
-import type { Replica } from '../../../shared/replica/replica.ts';
-import type { LogProgress } from '../../../shared/replica/types.ts';
+import { majority } from '#shared/paxos/quorum/quorum.ts';
+import { COPY_LAYOUT } from '#shared/replica/copies.ts';
+import type { Replica } from '#shared/replica/replica.ts';
+import type { LogProgress } from '#shared/replica/types.ts';
 import { schedulerOn, withoutProposers } from '../../support/learner-ports.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 import { applyAll, MemoryDisk, openMemoryReplica } from '../../../services/local/embedded/memory-replica.ts';

@@ -4,7 +4,7 @@ import { setImmediate as nextTick } from 'node:timers/promises';
 import { expect, test } from '@jest/globals';
 import type { LearnerNode } from '../../../services/learner/node.ts';
 import { SessionTables } from '../../../services/learner/serve/session-tables.ts';
-import type { SessionsResponse } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
+import type { SessionsResponse } from '#shared/wire/gen/synod/v1/learner_service.ts';
 import { MemoryStream } from '../../support/calls.ts';
 import { resourcesOn } from '../../support/learner-ports.ts';
 import { ManualClock } from '../../support/manual-clock.ts';

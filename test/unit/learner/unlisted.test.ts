@@ -5,8 +5,8 @@ import { cachedWhileBehind } from '../../../services/learner/cached-while-behind
 import { Agreement } from '../../../services/learner/compare/agreement.ts';
 import type { Divergence } from '../../../services/learner/compare/agreement.ts';
 import type { LearnerNode } from '../../../services/learner/node.ts';
-import { DISPUTED } from '../../../shared/process/disputed.ts';
-import { PersistentList } from '../../../shared/process/persistent-list.ts';
+import { DISPUTED } from '#shared/process/disputed.ts';
+import { PersistentList } from '#shared/process/persistent-list.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 import { silentLog } from '../../support/silent-log.ts';
 

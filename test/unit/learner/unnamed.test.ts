@@ -5,10 +5,10 @@
 import { createHash } from 'node:crypto';
 import { expect, test } from '@jest/globals';
 import { LearnerNode } from '../../../services/learner/node.ts';
-import { quorumSystem } from '../../../shared/paxos/quorum/setting.ts';
-import { KINDS, logInKey } from '../../../shared/replica/keys.ts';
+import { quorumSystem } from '#shared/paxos/quorum/setting.ts';
+import { KINDS, logInKey } from '#shared/replica/keys.ts';
 import { withoutProposers } from '../../support/learner-ports.ts';
-import { PROBE } from '../../../shared/paxos/messages.ts';
+import { PROBE } from '#shared/paxos/messages.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 import { applyAll, MemoryDisk, openMemoryReplica } from '../../../services/local/embedded/memory-replica.ts';
 import { silentLog } from '../../support/silent-log.ts';

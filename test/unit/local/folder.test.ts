@@ -9,8 +9,8 @@ import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
 import { certify } from '../../../services/local/certificates.ts';
 import { claimDirectory, learnersIn } from '../../../services/local/data-directory.ts';
 import type { ClaimedDirectory } from '../../../services/local/data-directory.ts';
-import { openDiskIdentity } from '../../../shared/journal/index.ts';
-import { openDirectoryDisk } from '../../../shared/process/disk.ts';
+import { openDiskIdentity } from '#shared/journal/index.ts';
+import { openDirectoryDisk } from '#shared/process/disk.ts';
 
 const SHAPE = { acceptors: 3, proposers: 2, learners: 2 };
 const OWNER = { cluster: 'test', configuration: '0', role: 'acceptor', id: 1 };

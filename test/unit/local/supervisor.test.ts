@@ -10,10 +10,10 @@ import { memberOf } from '../../../services/local/layout.ts';
 import { decidersOf, suffices } from '../../../services/local/ready.ts';
 import { RoleProcess } from '../../../services/local/role-process.ts';
 import { outliveErrors, stopRequest } from '../../../services/local/signals.ts';
-import { inodeOf } from '../../../shared/process/files.ts';
-import { openDiskIdentity, readConfigurations, writeConfigurations } from '../../../shared/journal/index.ts';
-import { openDirectoryDisk } from '../../../shared/process/disk.ts';
-import { successorOf } from '../../../shared/membership/configuration.ts';
+import { inodeOf } from '#shared/process/files.ts';
+import { openDiskIdentity, readConfigurations, writeConfigurations } from '#shared/journal/index.ts';
+import { openDirectoryDisk } from '#shared/process/disk.ts';
+import { successorOf } from '#shared/membership/configuration.ts';
 import { diskOf, firstOf } from '../../support/configurations.ts';
 
 test.each([

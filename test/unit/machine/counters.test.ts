@@ -1,8 +1,8 @@
 /** Goal: no command changes more counters than a learner can hold in memory. */
 import { expect, test } from '@jest/globals';
-import { counters } from '../../../shared/machine/counters.ts';
-import { decodeJson, encodeJson } from '../../../shared/machine/json.ts';
-import { atOnce } from '../../../shared/kv/steps.ts';
+import { counters } from '#shared/machine/counters.ts';
+import { decodeJson, encodeJson } from '#shared/machine/json.ts';
+import { atOnce } from '#shared/kv/steps.ts';
 import { MemoryRows, utf8 } from '../../support/store.ts';
 
 const CLEAR = encodeJson({ clear: 'c' });

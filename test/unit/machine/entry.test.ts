@@ -2,16 +2,10 @@
 import { describe, expect, test } from '@jest/globals';
 import * as fc from 'fast-check';
 import protobuf from 'protobufjs';
-import { Batch } from '../../../shared/base/batch.ts';
-import { SynodError } from '../../../shared/base/errors.ts';
-import {
-  decodeEntry,
-  ENTRY_ID_BYTES,
-  encodeCommands,
-  encodeEntry,
-  readEntryId,
-} from '../../../shared/machine/entry.ts';
-import type { Entry } from '../../../shared/machine/entry.ts';
+import { Batch } from '#shared/base/batch.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import { decodeEntry, ENTRY_ID_BYTES, encodeCommands, encodeEntry, readEntryId } from '#shared/machine/entry.ts';
+import type { Entry } from '#shared/machine/entry.ts';
 
 fc.configureGlobal({ seed: 20261123 });
 

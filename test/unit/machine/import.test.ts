@@ -1,6 +1,6 @@
 /** Goal: a large session table does not hold up the proposer that reads it. Method: count the pauses. */
 import { expect, test } from '@jest/globals';
-import { Sessions, type SessionLimits } from '../../../shared/machine/sessions.ts';
+import { Sessions, type SessionLimits } from '#shared/machine/sessions.ts';
 
 function run<T>(steps: Generator<void, T>): { readonly pauses: number; readonly value: T } {
   for (let pauses = 0; ; pauses++) {

@@ -1,7 +1,7 @@
 /** Goal: every number that is stored can be read back, whatever a peer sent. */
 import { expect, test } from '@jest/globals';
-import { ByteReader, ByteWriter, varintSize } from '../../../shared/machine/bytes.ts';
-import { Session } from '../../../shared/machine/session.ts';
+import { ByteReader, ByteWriter, varintSize } from '#shared/machine/bytes.ts';
+import { Session } from '#shared/machine/session.ts';
 
 const MAX = Number.MAX_SAFE_INTEGER;
 

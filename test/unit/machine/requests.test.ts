@@ -2,11 +2,11 @@
 import { describe, expect, test } from '@jest/globals';
 import * as fc from 'fast-check';
 import { RequestAges } from '../../../services/proposer/request-ages.ts';
-import { atOnce } from '../../../shared/kv/steps.ts';
-import { decodeEntry, encodeEntry } from '../../../shared/machine/entry.ts';
-import { sessionOpening } from '../../../shared/machine/machines.ts';
-import { requestTag, Requests } from '../../../shared/machine/requests.ts';
-import { Sessions } from '../../../shared/machine/sessions.ts';
+import { atOnce } from '#shared/kv/steps.ts';
+import { decodeEntry, encodeEntry } from '#shared/machine/entry.ts';
+import { sessionOpening } from '#shared/machine/machines.ts';
+import { requestTag, Requests } from '#shared/machine/requests.ts';
+import { Sessions } from '#shared/machine/sessions.ts';
 
 const LIMITS = { window: 8, sessionsMax: 10, requestsMax: 3 };
 const [A, B] = ['a'.repeat(32), 'b'.repeat(32)];

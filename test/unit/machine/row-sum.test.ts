@@ -1,9 +1,9 @@
 /** Goal: no pattern of changed bits leaves the fingerprint of rows as it is, and no function that files depend on changes (R16). */
 import { expect, test } from '@jest/globals';
-import { sha256 } from '../../../shared/base/sha256.ts';
-import { halfSipHash } from '../../../shared/machine/half-sip-hash.ts';
-import { RowSum } from '../../../shared/machine/row-sum.ts';
-import type { SumVersion } from '../../../shared/machine/row-sum.ts';
+import { sha256 } from '#shared/base/sha256.ts';
+import { halfSipHash } from '#shared/machine/half-sip-hash.ts';
+import { RowSum } from '#shared/machine/row-sum.ts';
+import type { SumVersion } from '#shared/machine/row-sum.ts';
 
 function sumOf(version: SumVersion, key: Uint8Array, value: Uint8Array): string {
   const sum = new RowSum(version);

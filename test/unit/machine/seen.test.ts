@@ -3,13 +3,13 @@
  * commands that are held back between `check` and the log.
  */
 import { describe, expect, test } from '@jest/globals';
-import { Batch } from '../../../shared/base/batch.ts';
-import { encodeEntry } from '../../../shared/machine/entry.ts';
-import { decodeJson, encodeJson } from '../../../shared/machine/json.ts';
-import { RETENTION_LOG } from '../../../shared/machine/machines.ts';
-import { retention } from '../../../shared/machine/retention.ts';
-import type { StateMachine } from '../../../shared/machine/state-machine.ts';
-import { stores } from '../../../shared/machine/stores.ts';
+import { Batch } from '#shared/base/batch.ts';
+import { encodeEntry } from '#shared/machine/entry.ts';
+import { decodeJson, encodeJson } from '#shared/machine/json.ts';
+import { RETENTION_LOG } from '#shared/machine/machines.ts';
+import { retention } from '#shared/machine/retention.ts';
+import type { StateMachine } from '#shared/machine/state-machine.ts';
+import { stores } from '#shared/machine/stores.ts';
 import { applyAll, MemoryDisk, openMemoryReplica } from '../../../services/local/embedded/memory-replica.ts';
 import { BALLOT, clientOf, IDENTITY, open } from '../replica/support.ts';
 import { onResult } from '../../support/replica.ts';

@@ -2,12 +2,12 @@
 // keeps everything for ever.
 import { describe, expect, test } from '@jest/globals';
 import * as fc from 'fast-check';
-import { LIMITS } from '../../../shared/base/limits.ts';
-import type { Entry } from '../../../shared/machine/entry.ts';
-import { Sessions } from '../../../shared/machine/sessions.ts';
-import type { Applied } from '../../../shared/machine/sessions.ts';
-import { sumOf } from '../../../shared/machine/sum.ts';
-import { atOnce } from '../../../shared/kv/steps.ts';
+import { LIMITS } from '#shared/base/limits.ts';
+import type { Entry } from '#shared/machine/entry.ts';
+import { Sessions } from '#shared/machine/sessions.ts';
+import type { Applied } from '#shared/machine/sessions.ts';
+import { sumOf } from '#shared/machine/sum.ts';
+import { atOnce } from '#shared/kv/steps.ts';
 import { collectGarbage } from '../../support/garbage.ts';
 
 const fromRows = (...given: Parameters<typeof Sessions.fromRowsInSteps>): Sessions =>

@@ -1,7 +1,7 @@
 /** Goal: no client takes a new store for a deleted one. Method: the list of stores over rows in memory. */
 import { beforeEach, expect, test } from '@jest/globals';
-import { decodeJson, encodeJson } from '../../../shared/machine/json.ts';
-import { stores } from '../../../shared/machine/stores.ts';
+import { decodeJson, encodeJson } from '#shared/machine/json.ts';
+import { stores } from '#shared/machine/stores.ts';
 import { MemoryRows } from '../../support/store.ts';
 
 let rows: MemoryRows;

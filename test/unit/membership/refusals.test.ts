@@ -1,14 +1,7 @@
 /** Goal: programs can tell by a code alone why an acceptor is a standby. */
 import { expect, test } from '@jest/globals';
-import { firstConfiguration, successorOf } from '../../../shared/membership/configuration.ts';
-import {
-  codeInCheck,
-  explain,
-  forCaller,
-  standbyKind,
-  standbyRefusal,
-  withCode,
-} from '../../../shared/membership/refusals.ts';
+import { firstConfiguration, successorOf } from '#shared/membership/configuration.ts';
+import { codeInCheck, explain, forCaller, standbyKind, standbyRefusal, withCode } from '#shared/membership/refusals.ts';
 
 const first = firstConfiguration('0'.repeat(16), 'majority', new Map(), new Map([1, 2, 3].map((id) => [id, `d${id}`])));
 const members = first.members.map((member) => (member.acceptor === 3 ? { ...member, disk: 'next' } : member));

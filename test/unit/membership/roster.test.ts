@@ -1,6 +1,6 @@
 import { describe, expect, test } from '@jest/globals';
-import { explain } from '../../../shared/membership/refusals.ts';
-import { decodeRosterState, encodeRosterState } from '../../../shared/wire/codec/introduction.ts';
+import { explain } from '#shared/membership/refusals.ts';
+import { decodeRosterState, encodeRosterState } from '#shared/wire/codec/introduction.ts';
 import type {
   Disks,
   Introduction,
@@ -8,10 +8,10 @@ import type {
   Remembered,
   Roster,
   RosterState,
-} from '../../../shared/membership/introduction.ts';
-import { EMPTY_ROSTER_STATE, contradiction, remember } from '../../../shared/membership/introduction.ts';
-import type { RosterEffect, RosterEvent } from '../../../shared/membership/roster.ts';
-import { ANNOUNCE_EVERY_MS, ASK_EVERY_MS, OBJECTION_MS, RosterKeeper } from '../../../shared/membership/roster.ts';
+} from '#shared/membership/introduction.ts';
+import { EMPTY_ROSTER_STATE, contradiction, remember } from '#shared/membership/introduction.ts';
+import type { RosterEffect, RosterEvent } from '#shared/membership/roster.ts';
+import { ANNOUNCE_EVERY_MS, ASK_EVERY_MS, OBJECTION_MS, RosterKeeper } from '#shared/membership/roster.ts';
 
 const DISKS: Disks = new Map([
   [1, 'd1'],

@@ -1,10 +1,10 @@
 // Goal: trimmed values survive each zone that the acceptors survive (R10), and the risk of losing a zone is named rightly.
 import { expect, test } from '@jest/globals';
-import { storeLog } from '../../../shared/kv/log.ts';
-import { applyChange, MEMBER_ROLES, NO_MEMBERS } from '../../../shared/membership/member-list.ts';
-import { findZoneRisk, listZones, makeHolderRule } from '../../../shared/membership/zones.ts';
-import { countMissing, findHeldSlot, ruleOfLog } from '../../../shared/paxos/acceptor/holders.ts';
-import { quorumSystem } from '../../../shared/paxos/quorum/setting.ts';
+import { storeLog } from '#shared/kv/log.ts';
+import { applyChange, MEMBER_ROLES, NO_MEMBERS } from '#shared/membership/member-list.ts';
+import { findZoneRisk, listZones, makeHolderRule } from '#shared/membership/zones.ts';
+import { countMissing, findHeldSlot, ruleOfLog } from '#shared/paxos/acceptor/holders.ts';
+import { quorumSystem } from '#shared/paxos/quorum/setting.ts';
 
 /** The layout has a word each for acceptors, proposers and learners. Each letter is the zone of one member, and `-` stands for none. */
 function clusterOf(layout: string) {

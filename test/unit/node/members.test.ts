@@ -7,8 +7,8 @@ import { logsMaxOf } from '../../../services/acceptor/config.ts';
 import { nodeSettings } from '../../../services/node/config.ts';
 import { loadMembers } from '../../../services/node/members.ts';
 import { withShares } from '../../../services/node/shares.ts';
-import { heapLimit } from '../../../shared/process/heap.ts';
-import { connectionsMaxOf } from '../../../shared/rpc/descriptors.ts';
+import { heapLimit } from '#shared/process/heap.ts';
+import { connectionsMaxOf } from '#shared/rpc/descriptors.ts';
 
 const MIB = 1024 ** 2;
 const ALL = ['acceptor-1', 'proposer-1', 'learner-1'];

@@ -6,10 +6,10 @@ import { afterEach, beforeEach, expect, jest, test } from '@jest/globals';
 
 const temporary = mkdtempSync(join(tmpdir(), 'synod-credential-'));
 jest.unstable_mockModule('node:os', () => ({ ...jest.requireActual<object>('node:os'), tmpdir: () => temporary }));
-const { secretFor } = await import('../../../shared/rpc/keyring.ts');
-const { announce, localClusters } = await import('../../../shared/client/local-clusters.ts');
-const { findSecret, useClusterCredential, useStoreCredential } = await import('../../../shared/ops/credential.ts');
-const { findEndpoints } = await import('../../../shared/ops/endpoints.ts');
+const { secretFor } = await import('#shared/rpc/keyring.ts');
+const { announce, localClusters } = await import('#shared/client/local-clusters.ts');
+const { findSecret, useClusterCredential, useStoreCredential } = await import('#shared/ops/credential.ts');
+const { findEndpoints } = await import('#shared/ops/endpoints.ts');
 
 const io = { env: {}, listens: () => Promise.resolve(true) };
 const at = (port: number): string => `127.0.0.1:${port}`;

@@ -5,9 +5,9 @@
 import { appendFileSync, existsSync, mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { parseEnv } from 'node:util';
 import { beforeEach, describe, expect, test } from '@jest/globals';
-import { addMembers, removeMembers } from '../../../shared/ops/directory/changes.ts';
-import { ClusterDirectory } from '../../../shared/ops/directory/directory.ts';
-import type { Member } from '../../../shared/ops/directory/record.ts';
+import { addMembers, removeMembers } from '#shared/ops/directory/changes.ts';
+import { ClusterDirectory } from '#shared/ops/directory/directory.ts';
+import type { Member } from '#shared/ops/directory/record.ts';
 import { LISTS, ctl, initDirectory, listsAt } from '../../support/init-directory.ts';
 
 const { pathOf, init, read, record, facts, mark, all, changedBy } = initDirectory();

@@ -1,7 +1,7 @@
 /** Goal: every reason has words in both languages. Method: one example of each; the type makes the table complete. */
 import { expect, test } from '@jest/globals';
-import type { Reason } from '../../../shared/ops/diagnosis/findings.ts';
-import { render, votesText } from '../../../shared/ops/diagnosis/render.ts';
+import type { Reason } from '#shared/ops/diagnosis/findings.ts';
+import { render, votesText } from '#shared/ops/diagnosis/render.ts';
 
 const member = { role: 'learner', id: 2 } as const;
 const peers = [{ role: 'acceptor', id: 1 }] as const;

@@ -5,20 +5,20 @@
  */
 import { setImmediate as turn } from 'node:timers/promises';
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
-import { Reader } from '../../../shared/kv/reader.ts';
-import { snapshotParts } from '../../../shared/kv/snapshot-parts.ts';
+import { Reader } from '#shared/kv/reader.ts';
+import { snapshotParts } from '#shared/kv/snapshot-parts.ts';
 import { followLeases } from '../../../services/console/server/store/leases.ts';
 import { electionService } from '../../../services/learner/etcd/election.ts';
 import { lockService } from '../../../services/learner/etcd/lock.ts';
 import { watchService } from '../../../services/learner/etcd/watch.ts';
 import { Subscriptions } from '../../../services/learner/serve/subscriptions.ts';
-import { Batch } from '../../../shared/base/batch.ts';
-import { decodeEntry, encodeEntry } from '../../../shared/machine/entry.ts';
+import { Batch } from '#shared/base/batch.ts';
+import { decodeEntry, encodeEntry } from '#shared/machine/entry.ts';
 import { Agreement } from '../../../services/learner/compare/agreement.ts';
-import { decodePayloadPrefix } from '../../../shared/trace/proposal-match.ts';
-import type { ServedService } from '../../../shared/rpc/methods.ts';
-import { ballotText } from '../../../shared/ops/log-rows.ts';
-import { PutRequest, WatchRequest } from '../../../shared/wire/gen-store/etcd/rpc.ts';
+import { decodePayloadPrefix } from '#shared/trace/proposal-match.ts';
+import type { ServedService } from '#shared/rpc/methods.ts';
+import { ballotText } from '#shared/ops/log-rows.ts';
+import { PutRequest, WatchRequest } from '#shared/wire/gen-store/etcd/rpc.ts';
 import { LocalStore } from '../../support/local-store.ts';
 import { collectGarbage } from '../../support/garbage.ts';
 import { TestStore, utf8 } from '../../support/store.ts';

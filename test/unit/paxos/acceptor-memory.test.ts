@@ -2,10 +2,10 @@
 // segment, the end of pages, the trim floor, what is written again. Method: one acceptor, messages by hand.
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { describe, expect, test } from '@jest/globals';
-import type { AcceptorEffect, AcceptorEvent } from '../../../shared/paxos/acceptor/acceptor.ts';
-import { LIMITS } from '../../../shared/base/limits.ts';
-import { BALLOT_ZERO } from '../../../shared/paxos/ballot.ts';
-import type { AcceptorRecord, FromAcceptor } from '../../../shared/paxos/messages.ts';
+import type { AcceptorEffect, AcceptorEvent } from '#shared/paxos/acceptor/acceptor.ts';
+import { LIMITS } from '#shared/base/limits.ts';
+import { BALLOT_ZERO } from '#shared/paxos/ballot.ts';
+import type { AcceptorRecord, FromAcceptor } from '#shared/paxos/messages.ts';
 import { keptFor } from '../../../services/acceptor/grpc/status.ts';
 import { Prng } from '../../support/prng.ts';
 import { AcceptorRig, accept, batch, classic, LOG, owner, prepare, words } from '../../support/paxos.ts';

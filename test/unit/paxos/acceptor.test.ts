@@ -2,13 +2,13 @@
 // grace of a leader, paging and floors. Method: one acceptor, messages by hand; what its journal holds is its memory. Each
 // mistake of teaching code stands beside the rule as an acceptor that makes it, and is seen to break the rule.
 import { describe, expect, test } from '@jest/globals';
-import { SynodError } from '../../../shared/base/errors.ts';
-import { LIMITS } from '../../../shared/base/limits.ts';
-import type { AcceptorEvent } from '../../../shared/paxos/acceptor/acceptor.ts';
-import { BALLOT_ZERO, compareBallots, type Ballot } from '../../../shared/paxos/ballot.ts';
-import type { FromAcceptor, Promised, Rejected } from '../../../shared/paxos/messages.ts';
-import { encodeToLearner } from '../../../shared/wire/codec/learner.ts';
-import { encodeRecord } from '../../../shared/wire/codec/record.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import { LIMITS } from '#shared/base/limits.ts';
+import type { AcceptorEvent } from '#shared/paxos/acceptor/acceptor.ts';
+import { BALLOT_ZERO, compareBallots, type Ballot } from '#shared/paxos/ballot.ts';
+import type { FromAcceptor, Promised, Rejected } from '#shared/paxos/messages.ts';
+import { encodeToLearner } from '#shared/wire/codec/learner.ts';
+import { encodeRecord } from '#shared/wire/codec/record.ts';
 import { AcceptorRig, accept, batch, classic, LOG, owner, prepare, words } from '../../support/paxos.ts';
 
 function refusal(reply: FromAcceptor | undefined): Rejected {

@@ -12,7 +12,7 @@ import {
   ownedBy,
   sameBallot,
   type Ballot,
-} from '../../../shared/paxos/ballot.ts';
+} from '#shared/paxos/ballot.ts';
 import { classic, fast, owner } from '../../support/paxos.ts';
 
 const RISING: readonly Ballot[] = [

@@ -1,11 +1,11 @@
 // Goal: who is alive and who leads what: rendezvous hashing, heartbeats by digest, silence,
 // pauses of one's own. Method: one Election, messages and times by hand.
 import { beforeEach, describe, expect, test } from '@jest/globals';
-import { Election } from '../../../shared/paxos/proposer/election.ts';
-import { firstLeader } from '../../../shared/paxos/hash.ts';
-import type { Heartbeat, PeerMessage } from '../../../shared/paxos/peers.ts';
-import { createContext, type Context } from '../../../shared/paxos/proposer/context.ts';
-import { majority } from '../../../shared/paxos/quorum/quorum.ts';
+import { Election } from '#shared/paxos/proposer/election.ts';
+import { firstLeader } from '#shared/paxos/hash.ts';
+import type { Heartbeat, PeerMessage } from '#shared/paxos/peers.ts';
+import { createContext, type Context } from '#shared/paxos/proposer/context.ts';
+import { majority } from '#shared/paxos/quorum/quorum.ts';
 import { classic, owner } from '../../support/paxos.ts';
 
 const LOGS = Array.from({ length: 600 }, (_, i) => `log-${i}`);

@@ -1,19 +1,14 @@
 // Goal: logs of many slots that are open for fast voting: Any, coordinated recovery, the way of a loser, and what is answered when (R2,
 // R8, R12). Method: an acceptor, an opener and a proposer by hand; beside the rules, what would be chosen without them.
 import { describe, expect, test } from '@jest/globals';
-import { Batch } from '../../../shared/base/batch.ts';
-import { BALLOT_ZERO, isFast, successor, type Ballot } from '../../../shared/paxos/ballot.ts';
-import { identityOf } from '../../../shared/paxos/identity.ts';
-import type { Accept, Accepted, FromAcceptor, Rejected, ToAcceptor } from '../../../shared/paxos/messages.ts';
-import type { PeerMessage, Refused } from '../../../shared/paxos/peers.ts';
-import { Opener } from '../../../shared/paxos/fast/opener.ts';
-import {
-  createContext,
-  type Context,
-  type ProposerOptions,
-  type Verdict,
-} from '../../../shared/paxos/proposer/context.ts';
-import { bySize, explicit, grid, majority, type QuorumSystem } from '../../../shared/paxos/quorum/quorum.ts';
+import { Batch } from '#shared/base/batch.ts';
+import { BALLOT_ZERO, isFast, successor, type Ballot } from '#shared/paxos/ballot.ts';
+import { identityOf } from '#shared/paxos/identity.ts';
+import type { Accept, Accepted, FromAcceptor, Rejected, ToAcceptor } from '#shared/paxos/messages.ts';
+import type { PeerMessage, Refused } from '#shared/paxos/peers.ts';
+import { Opener } from '#shared/paxos/fast/opener.ts';
+import { createContext, type Context, type ProposerOptions, type Verdict } from '#shared/paxos/proposer/context.ts';
+import { bySize, explicit, grid, majority, type QuorumSystem } from '#shared/paxos/quorum/quorum.ts';
 import { Acceptors, converse, letResign, NO_OP, ProposerRig, table } from './hearts.ts';
 import {
   accept,

@@ -1,14 +1,14 @@
 // Goal: Fast Paxos at ballot zero, sentence by sentence (R1, R2, R8, R9), and the mistakes that careful people made with it. Method: a
 // proposer, an acceptor and a learner by hand, and real ones together; beside the rules, the same histories judged wrongly.
 import { describe, expect, test } from '@jest/globals';
-import type { Batch } from '../../../shared/base/batch.ts';
-import { BALLOT_ZERO, type Ballot } from '../../../shared/paxos/ballot.ts';
-import { identityOf } from '../../../shared/paxos/identity.ts';
-import { Learner } from '../../../shared/paxos/learner.ts';
-import type { LearnerEffect } from '../../../shared/paxos/learner-events.ts';
-import type { Accept, Accepted, Rejected, Votes } from '../../../shared/paxos/messages.ts';
-import { Phase1 } from '../../../shared/paxos/phase1.ts';
-import { bySize, majority } from '../../../shared/paxos/quorum/quorum.ts';
+import type { Batch } from '#shared/base/batch.ts';
+import { BALLOT_ZERO, type Ballot } from '#shared/paxos/ballot.ts';
+import { identityOf } from '#shared/paxos/identity.ts';
+import { Learner } from '#shared/paxos/learner.ts';
+import type { LearnerEffect } from '#shared/paxos/learner-events.ts';
+import type { Accept, Accepted, Rejected, Votes } from '#shared/paxos/messages.ts';
+import { Phase1 } from '#shared/paxos/phase1.ts';
+import { bySize, majority } from '#shared/paxos/quorum/quorum.ts';
 import { Acceptors, converse, NO_OP, ProposerRig, text } from './hearts.ts';
 import {
   accept,

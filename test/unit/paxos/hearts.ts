@@ -1,14 +1,14 @@
 /** Proposers and acceptors of the shipped kind around a network in memory: in order, without loss, cut where a test says so. */
-import { Batch } from '../../../shared/base/batch.ts';
+import { Batch } from '#shared/base/batch.ts';
 import { explain } from '../../../services/proposer/explain.ts';
-import { Acceptor, type AcceptorOptions } from '../../../shared/paxos/acceptor/acceptor.ts';
-import type { Owner } from '../../../shared/paxos/ballot.ts';
-import type { FromAcceptor, ToAcceptor, VoteRange, AcceptorRecord } from '../../../shared/paxos/messages.ts';
-import type { Note } from '../../../shared/paxos/notes.ts';
-import type { Answer, PeerMessage } from '../../../shared/paxos/peers.ts';
-import { Proposer, type ProposerEvent } from '../../../shared/paxos/proposer/proposer.ts';
-import type { Admission, ProposerEffect, ProposerOptions, Verdict } from '../../../shared/paxos/proposer/context.ts';
-import { majority, type QuorumSystem } from '../../../shared/paxos/quorum/quorum.ts';
+import { Acceptor, type AcceptorOptions } from '#shared/paxos/acceptor/acceptor.ts';
+import type { Owner } from '#shared/paxos/ballot.ts';
+import type { FromAcceptor, ToAcceptor, VoteRange, AcceptorRecord } from '#shared/paxos/messages.ts';
+import type { Note } from '#shared/paxos/notes.ts';
+import type { Answer, PeerMessage } from '#shared/paxos/peers.ts';
+import { Proposer, type ProposerEvent } from '#shared/paxos/proposer/proposer.ts';
+import type { Admission, ProposerEffect, ProposerOptions, Verdict } from '#shared/paxos/proposer/context.ts';
+import { majority, type QuorumSystem } from '#shared/paxos/quorum/quorum.ts';
 import { bytes, LOG, owner } from '../../support/paxos.ts';
 
 export const NO_OP = bytes('no-op');

@@ -1,8 +1,8 @@
 import { describe, expect, test } from '@jest/globals';
-import { Batch } from '../../../shared/base/batch.ts';
-import { Acceptor, type AcceptorEffect, type AcceptorEvent } from '../../../shared/paxos/acceptor/acceptor.ts';
-import { CLASSIC, type Ballot } from '../../../shared/paxos/ballot.ts';
-import type { Promised, ToAcceptor, VoteRange } from '../../../shared/paxos/messages.ts';
+import { Batch } from '#shared/base/batch.ts';
+import { Acceptor, type AcceptorEffect, type AcceptorEvent } from '#shared/paxos/acceptor/acceptor.ts';
+import { CLASSIC, type Ballot } from '#shared/paxos/ballot.ts';
+import type { Promised, ToAcceptor, VoteRange } from '#shared/paxos/messages.ts';
 
 const LOG = 'a';
 function ballot(round: number, proposer: number): Ballot {

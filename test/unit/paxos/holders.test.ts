@@ -1,10 +1,10 @@
 // Goal: an acceptor knows durably which learners may hold trimmed values, and trims only on what they report (R10). Method: the machine alone.
 import { expect, test } from '@jest/globals';
-import { Batch } from '../../../shared/base/batch.ts';
-import { ACCEPTOR_DEFAULTS, Acceptor } from '../../../shared/paxos/acceptor/acceptor.ts';
-import type { AcceptorEvent } from '../../../shared/paxos/acceptor/acceptor.ts';
-import { ballotIn, CLASSIC } from '../../../shared/paxos/ballot.ts';
-import type { AcceptorRecord } from '../../../shared/paxos/messages.ts';
+import { Batch } from '#shared/base/batch.ts';
+import { ACCEPTOR_DEFAULTS, Acceptor } from '#shared/paxos/acceptor/acceptor.ts';
+import type { AcceptorEvent } from '#shared/paxos/acceptor/acceptor.ts';
+import { ballotIn, CLASSIC } from '#shared/paxos/ballot.ts';
+import type { AcceptorRecord } from '#shared/paxos/messages.ts';
 
 const owner = { proposer: 1, incarnation: '1'.repeat(16) };
 const batch = Batch.of([Uint8Array.of(1), Uint8Array.of(2)]);

@@ -1,12 +1,12 @@
 // Goal: Multi-Paxos at a leader, sentence by sentence (R2, R8, R10, R12, R15). Method: one proposer by hand,
 // acceptors' answers by hand; where the course of things matters, real acceptors.
 import { describe, expect, test } from '@jest/globals';
-import { Batch } from '../../../shared/base/batch.ts';
+import { Batch } from '#shared/base/batch.ts';
 import { sumsOf } from '../../../services/proposer/status.ts';
-import { compareBallots, type Ballot } from '../../../shared/paxos/ballot.ts';
-import type { Promised, Rejected } from '../../../shared/paxos/messages.ts';
-import type { Admission, Verdict } from '../../../shared/paxos/proposer/context.ts';
-import { bySize, majority } from '../../../shared/paxos/quorum/quorum.ts';
+import { compareBallots, type Ballot } from '#shared/paxos/ballot.ts';
+import type { Promised, Rejected } from '#shared/paxos/messages.ts';
+import type { Admission, Verdict } from '#shared/paxos/proposer/context.ts';
+import { bySize, majority } from '#shared/paxos/quorum/quorum.ts';
 import { Acceptors, converse, ProposerRig, table } from './hearts.ts';
 import { accepted, bytes, classic, LOG, owner, prepare, promised, rejected, vote, words } from '../../support/paxos.ts';
 

@@ -1,11 +1,11 @@
 // Goal: R9 and R11 at a learner: what is counted, what is handed over, whom it asks for what is missing. Method: one learner
 // of three acceptors, votes by hand; beside each rule a count that makes the classic mistake, and learns what is not chosen.
 import { describe, expect, test } from '@jest/globals';
-import type { ToLearner, Votes } from '../../../shared/paxos/messages.ts';
-import { FETCHES_MAX } from '../../../shared/paxos/fetches.ts';
-import { Learner } from '../../../shared/paxos/learner.ts';
-import type { LearnerEffect, LearnerEvent } from '../../../shared/paxos/learner-events.ts';
-import { majority } from '../../../shared/paxos/quorum/quorum.ts';
+import type { ToLearner, Votes } from '#shared/paxos/messages.ts';
+import { FETCHES_MAX } from '#shared/paxos/fetches.ts';
+import { Learner } from '#shared/paxos/learner.ts';
+import type { LearnerEffect, LearnerEvent } from '#shared/paxos/learner-events.ts';
+import { majority } from '#shared/paxos/quorum/quorum.ts';
 import { batch, classic, LOG, votes, words } from '../../support/paxos.ts';
 
 class Rig {

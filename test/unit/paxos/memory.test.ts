@@ -1,21 +1,21 @@
 // Goal: many logs, large values and slow links neither fill the memory of a proposer nor keep it from leading (R14).
 // Method: single machines, messages by hand.
 import { describe, expect, test } from '@jest/globals';
-import { Batch } from '../../../shared/base/batch.ts';
-import { Fifo } from '../../../shared/base/fifo.ts';
-import { Opener } from '../../../shared/paxos/fast/opener.ts';
-import type { Prepare, Promised } from '../../../shared/paxos/messages.ts';
-import { Phase1 } from '../../../shared/paxos/phase1.ts';
-import { Campaign } from '../../../shared/paxos/proposer/campaign.ts';
-import { LeaderFlights, portionsOf } from '../../../shared/paxos/proposer/flights.ts';
-import { Phase2 } from '../../../shared/paxos/proposer/phase2.ts';
-import { Watched } from '../../../shared/paxos/proposer/progress.ts';
-import { admit, refuse } from '../../../shared/paxos/proposer/proposals.ts';
-import { HighestRound } from '../../../shared/paxos/proposer/rounds.ts';
-import { TAKE_OVERS_MAX } from '../../../shared/paxos/proposer/routing.ts';
-import { Round } from '../../../shared/paxos/proposer/round.ts';
-import { createContext, type Context, type Proposal } from '../../../shared/paxos/proposer/context.ts';
-import { majority } from '../../../shared/paxos/quorum/quorum.ts';
+import { Batch } from '#shared/base/batch.ts';
+import { Fifo } from '#shared/base/fifo.ts';
+import { Opener } from '#shared/paxos/fast/opener.ts';
+import type { Prepare, Promised } from '#shared/paxos/messages.ts';
+import { Phase1 } from '#shared/paxos/phase1.ts';
+import { Campaign } from '#shared/paxos/proposer/campaign.ts';
+import { LeaderFlights, portionsOf } from '#shared/paxos/proposer/flights.ts';
+import { Phase2 } from '#shared/paxos/proposer/phase2.ts';
+import { Watched } from '#shared/paxos/proposer/progress.ts';
+import { admit, refuse } from '#shared/paxos/proposer/proposals.ts';
+import { HighestRound } from '#shared/paxos/proposer/rounds.ts';
+import { TAKE_OVERS_MAX } from '#shared/paxos/proposer/routing.ts';
+import { Round } from '#shared/paxos/proposer/round.ts';
+import { createContext, type Context, type Proposal } from '#shared/paxos/proposer/context.ts';
+import { majority } from '#shared/paxos/quorum/quorum.ts';
 import { ProposerRig, table } from './hearts.ts';
 import { batch, bytes, classic, LOG, owner, promised, vote } from '../../support/paxos.ts';
 

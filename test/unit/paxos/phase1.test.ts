@@ -2,9 +2,9 @@
 // say anything. Method: promises by hand; then a property over every way in which up to three ballots can have gone, with the
 // plausible but wrong choices (lowest ballot, most votes) as controls that lose a chosen value.
 import { describe, expect, test } from '@jest/globals';
-import type { Promised } from '../../../shared/paxos/messages.ts';
-import { Phase1, type Found } from '../../../shared/paxos/phase1.ts';
-import { majority } from '../../../shared/paxos/quorum/quorum.ts';
+import type { Promised } from '#shared/paxos/messages.ts';
+import { Phase1, type Found } from '#shared/paxos/phase1.ts';
+import { majority } from '#shared/paxos/quorum/quorum.ts';
 import { classic, fast, promised, vote, words } from '../../support/paxos.ts';
 
 const MINE = classic(9, 1);

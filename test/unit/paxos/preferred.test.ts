@@ -1,6 +1,6 @@
 // Goal: a preferred proposer leads while it can, and costs no writes while it cannot. Method: two proposers and three acceptors in memory.
 import { expect, test } from '@jest/globals';
-import { firstLeader } from '../../../shared/paxos/hash.ts';
+import { firstLeader } from '#shared/paxos/hash.ts';
 import { owner } from '../../support/paxos.ts';
 import { Acceptors, ProposerRig, table } from './hearts.ts';
 

@@ -3,10 +3,10 @@
  * Method: proposers by hand, against acceptors of the shipped kind.
  */
 import { describe, expect, test } from '@jest/globals';
-import { Batch } from '../../../shared/base/batch.ts';
-import type { PeerMessage, Progress } from '../../../shared/paxos/peers.ts';
-import { WATCHED_MAX } from '../../../shared/paxos/proposer/proposals.ts';
-import type { ProposerEffect } from '../../../shared/paxos/proposer/context.ts';
+import { Batch } from '#shared/base/batch.ts';
+import type { PeerMessage, Progress } from '#shared/paxos/peers.ts';
+import { WATCHED_MAX } from '#shared/paxos/proposer/proposals.ts';
+import type { ProposerEffect } from '#shared/paxos/proposer/context.ts';
 import { Acceptors, converse, ProposerRig, table } from './hearts.ts';
 import { accepted, bytes, LOG, owner, promised } from '../../support/paxos.ts';
 

@@ -1,11 +1,11 @@
 // Goal: how proposers find a log's leader and hand work over, and what a caller may conclude (R12, R14, R15).
 // Method: one proposer by hand with peers that are played; a few runs of two proposers over real acceptors.
 import { describe, expect, test } from '@jest/globals';
-import { Batch } from '../../../shared/base/batch.ts';
-import { BALLOT_ZERO, type Ballot } from '../../../shared/paxos/ballot.ts';
-import { firstLeader } from '../../../shared/paxos/hash.ts';
-import type { Answer, Forward, PeerMessage, Refused } from '../../../shared/paxos/peers.ts';
-import { TAKE_OVERS_MAX } from '../../../shared/paxos/proposer/routing.ts';
+import { Batch } from '#shared/base/batch.ts';
+import { BALLOT_ZERO, type Ballot } from '#shared/paxos/ballot.ts';
+import { firstLeader } from '#shared/paxos/hash.ts';
+import type { Answer, Forward, PeerMessage, Refused } from '#shared/paxos/peers.ts';
+import { TAKE_OVERS_MAX } from '#shared/paxos/proposer/routing.ts';
 import { Acceptors, converse, letResign, ProposerRig, table } from './hearts.ts';
 import { accepted, bytes, classic, LOG, owner, promised, rejected, vote, words } from '../../support/paxos.ts';
 

@@ -1,7 +1,7 @@
 // Goal: what one Accept may hold. Method: batches on either side of each limit.
 import { describe, expect, test } from '@jest/globals';
-import { Batch } from '../../../shared/base/batch.ts';
-import { portions } from '../../../shared/paxos/proposer/flights.ts';
+import { Batch } from '#shared/base/batch.ts';
+import { portions } from '#shared/paxos/proposer/flights.ts';
 import { batch, words } from '../../support/paxos.ts';
 
 function cut(text: string, valuesMax: number, bytesMax = 1_000): string[] {

@@ -1,6 +1,6 @@
 // Goal: what people write in the setting `quorum` is read as they mean it. Method: every form, its canonical form, and what is none.
 import { describe, expect, test } from '@jest/globals';
-import { idsNamed, isQuorumSetting, quorumSystem } from '../../../shared/paxos/quorum/setting.ts';
+import { idsNamed, isQuorumSetting, quorumSystem } from '#shared/paxos/quorum/setting.ts';
 
 describe('the setting of a quorum system', () => {
   test.each([

@@ -10,9 +10,9 @@ import {
   survives,
   weighted,
   type QuorumSystem,
-} from '../../../shared/paxos/quorum/quorum.ts';
-import { tableOf } from '../../../shared/paxos/quorum/check.ts';
-import { quorumSystem } from '../../../shared/paxos/quorum/setting.ts';
+} from '#shared/paxos/quorum/quorum.ts';
+import { tableOf } from '#shared/paxos/quorum/check.ts';
+import { quorumSystem } from '#shared/paxos/quorum/setting.ts';
 
 const SIZES = [3, 4, 5, 6, 7];
 

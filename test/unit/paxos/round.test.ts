@@ -2,10 +2,10 @@
 // answers written by hand, or against real acceptors; beside the rules, counting and back-off without the higher ballot as
 // teaching code does them.
 import { describe, expect, test } from '@jest/globals';
-import { compareBallots, type Ballot } from '../../../shared/paxos/ballot.ts';
-import type { Accept, Prepare } from '../../../shared/paxos/messages.ts';
-import type { ProposerOptions } from '../../../shared/paxos/proposer/context.ts';
-import { bySize } from '../../../shared/paxos/quorum/quorum.ts';
+import { compareBallots, type Ballot } from '#shared/paxos/ballot.ts';
+import type { Accept, Prepare } from '#shared/paxos/messages.ts';
+import type { ProposerOptions } from '#shared/paxos/proposer/context.ts';
+import { bySize } from '#shared/paxos/quorum/quorum.ts';
 import { Acceptors, converse, NO_OP, ProposerRig, text } from './hearts.ts';
 import {
   accept,

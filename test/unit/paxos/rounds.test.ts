@@ -1,9 +1,9 @@
 // Goal: a round heard in one log says nothing about another, no ballot is used twice (R2), and a proposer gets on whatever
 // rounds acceptors hold. Method: the counters alone; then a proposer over real acceptors that were brought to silly rounds.
 import { describe, expect, test } from '@jest/globals';
-import { LIMITS } from '../../../shared/base/limits.ts';
-import type { Ballot } from '../../../shared/paxos/ballot.ts';
-import { HighestRound, Rounds } from '../../../shared/paxos/proposer/rounds.ts';
+import { LIMITS } from '#shared/base/limits.ts';
+import type { Ballot } from '#shared/paxos/ballot.ts';
+import { HighestRound, Rounds } from '#shared/paxos/proposer/rounds.ts';
 import { Acceptors, converse, ProposerRig } from './hearts.ts';
 import { classic, LOG, owner, promised, rejected, vote } from '../../support/paxos.ts';
 

@@ -1,7 +1,7 @@
 // Goal: whatever the journal holds of a slot above the floor is found again (R10), and memory does not grow with slots.
 // Method: pieces by hand, on either side of each limit, and by chance. Losing a piece would be forgetting votes that were spoken.
 import { describe, expect, test } from '@jest/globals';
-import { VoteIndex } from '../../../shared/paxos/acceptor/vote-index.ts';
+import { VoteIndex } from '#shared/paxos/acceptor/vote-index.ts';
 import { Prng } from '../../support/prng.ts';
 
 /** Pieces of one vote each: at position 0 slots [0, 10), at 1 [10, 20), and so on. */

@@ -1,6 +1,6 @@
 /** Goal: a time that is longer than a timer of Node can wait is a long time. Method: what the timer is told. */
 import { afterEach, expect, jest, test } from '@jest/globals';
-import { realClock } from '../../../shared/process/clock.ts';
+import { realClock } from '#shared/process/clock.ts';
 
 const MONTH_MS = 30 * 24 * 3_600_000;
 /** 24 days. */

@@ -2,9 +2,9 @@
 import { describe, expect, test } from '@jest/globals';
 import { z } from 'zod';
 import { learnerSettings } from '../../../services/learner/config.ts';
-import { addressBook, commonSettings, dataDirectorySetting, httpAddress } from '../../../shared/host/settings.ts';
-import { ConfigError, loadConfig, nearest } from '../../../shared/process/config/load.ts';
-import { durationText, sizeText } from '../../../shared/process/config/units.ts';
+import { addressBook, commonSettings, dataDirectorySetting, httpAddress } from '#shared/host/settings.ts';
+import { ConfigError, loadConfig, nearest } from '#shared/process/config/load.ts';
+import { durationText, sizeText } from '#shared/process/config/units.ts';
 import {
   choice,
   duration,
@@ -18,7 +18,7 @@ import {
   text,
   urlAbove,
   yesNo,
-} from '../../../shared/process/config/values.ts';
+} from '#shared/process/config/values.ts';
 import { NO_UTF8, ORDINARY, OTHER_ENCODINGS } from '../../support/saved.ts';
 
 const schema = z.object({

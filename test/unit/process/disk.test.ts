@@ -3,10 +3,10 @@ import { mkdirSync, mkdtempSync, rmSync, statSync, symlinkSync, writeFileSync } 
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
-import { directoryError } from '../../../shared/process/disk-error.ts';
-import { openDirectoryDisk } from '../../../shared/process/disk.ts';
-import { holdsData, isThere, makeDirectory } from '../../../shared/process/files.ts';
-import type { Disk } from '../../../shared/base/disk.ts';
+import { directoryError } from '#shared/process/disk-error.ts';
+import { openDirectoryDisk } from '#shared/process/disk.ts';
+import { holdsData, isThere, makeDirectory } from '#shared/process/files.ts';
+import type { Disk } from '#shared/base/disk.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'synod-disk-'));
 let disk: Disk;

@@ -1,6 +1,6 @@
 /** Goal: operators hear of heap settings that would make a member slow. */
 import { expect, test } from '@jest/globals';
-import { youngSpaceAdvice } from '../../../shared/process/heap.ts';
+import { youngSpaceAdvice } from '#shared/process/heap.ts';
 
 test('operators are told if full collections would follow one another before the heap counts as full', () => {
   const advice = (limit: number, total: number): string | undefined =>

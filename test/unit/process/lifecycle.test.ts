@@ -2,9 +2,9 @@
 import { describe, expect, test } from '@jest/globals';
 import { EventEmitter } from 'node:events';
 import inspector from 'node:inspector';
-import { InvariantError } from '../../../shared/base/assert.ts';
-import { ClientError } from '../../../shared/rpc/call-error.ts';
-import { Lifecycle, MODULES } from '../../../shared/process/lifecycle.ts';
+import { InvariantError } from '#shared/base/assert.ts';
+import { ClientError } from '#shared/rpc/call-error.ts';
+import { Lifecycle, MODULES } from '#shared/process/lifecycle.ts';
 import { silentLog } from '../../support/silent-log.ts';
 import { until } from '../../support/until.ts';
 

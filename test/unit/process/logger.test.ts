@@ -1,6 +1,6 @@
 /** Goal: whatever callers do, the log of a role grows slowly and loses no line to its length; and it names everybody who changed something. */
 import { afterEach, beforeEach, expect, jest, test } from '@jest/globals';
-import { createLogger } from '../../../shared/process/telemetry/logger.ts';
+import { createLogger } from '#shared/process/telemetry/logger.ts';
 
 const MINUTE_MS = 60_000;
 const FOLLOWS = 'a client follows the trace';

@@ -1,6 +1,6 @@
 /** Goal: work is shared while it is under way and while its answer is young, and no longer. Method: a clock that the test moves. */
 import { afterEach, expect, jest, test } from '@jest/globals';
-import { memo } from '../../../shared/process/memo.ts';
+import { memo } from '#shared/process/memo.ts';
 
 afterEach(() => {
   jest.restoreAllMocks();

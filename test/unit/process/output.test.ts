@@ -4,8 +4,8 @@ import { closeSync, mkdtempSync, openSync, readFileSync, rmSync, writeFileSync }
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, test } from '@jest/globals';
-import { leaveReason } from '../../../shared/process/lifecycle.ts';
-import { Output } from '../../../shared/process/telemetry/output.ts';
+import { leaveReason } from '#shared/process/lifecycle.ts';
+import { Output } from '#shared/process/telemetry/output.ts';
 import { until } from '../../support/until.ts';
 
 /** Imports take URLs: a path would be cut at `#`. */

@@ -2,16 +2,16 @@
 import { afterEach, describe, expect, test } from '@jest/globals';
 import { readFileSync } from 'node:fs';
 import { request } from 'node:http';
-import { serveAdmin } from '../../../shared/rpc/admin.ts';
-import type { AdminServer, Checks } from '../../../shared/rpc/admin.ts';
-import { everyMs } from '../../../shared/base/every.ts';
-import { parseHostPort } from '../../../shared/process/config/values.ts';
-import { configurationId } from '../../../shared/host/configuration.ts';
-import { EventLoop } from '../../../shared/process/telemetry/event-loop.ts';
-import { createLogger } from '../../../shared/process/telemetry/logger.ts';
-import { Metrics } from '../../../shared/process/telemetry/metrics.ts';
-import { VERSION } from '../../../shared/process/version.ts';
-import type { Clock } from '../../../shared/base/clock.ts';
+import { serveAdmin } from '#shared/rpc/admin.ts';
+import type { AdminServer, Checks } from '#shared/rpc/admin.ts';
+import { everyMs } from '#shared/base/every.ts';
+import { parseHostPort } from '#shared/process/config/values.ts';
+import { configurationId } from '#shared/host/configuration.ts';
+import { EventLoop } from '#shared/process/telemetry/event-loop.ts';
+import { createLogger } from '#shared/process/telemetry/logger.ts';
+import { Metrics } from '#shared/process/telemetry/metrics.ts';
+import { VERSION } from '#shared/process/version.ts';
+import type { Clock } from '#shared/base/clock.ts';
 
 /** A clock that goes where the test says. */
 class TestClock implements Clock {

@@ -1,6 +1,6 @@
 /** Goal: a role takes the volumes that container platforms give it, and no directory that other users of a host can write. */
 import { expect, test } from '@jest/globals';
-import { whyUnsafe } from '../../../shared/process/volume.ts';
+import { whyUnsafe } from '#shared/process/volume.ts';
 
 const USER = 1_000_680_000;
 const FS_GROUP = 2_000;

@@ -1,7 +1,7 @@
 /** Goal: a default that depends on another setting follows it. Method: flags are read as at a start. */
 import { expect, test } from '@jest/globals';
 import { proposerSettings, silenceMsOf } from '../../../services/proposer/config.ts';
-import { loadConfig } from '../../../shared/process/config/load.ts';
+import { loadConfig } from '#shared/process/config/load.ts';
 
 const MEMBERS =
   '--cluster c --id 1 --listen 127.0.0.1:1 --acceptors 1=h:1,2=h:2,3=h:3 --proposers 1=h:4 --learners 1=h:5';

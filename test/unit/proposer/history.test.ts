@@ -1,15 +1,15 @@
 /** Goal: a proposer remembers what became of proposals, newest first, in bounded memory. Method: the ring by itself. */
 import { describe, expect, test } from '@jest/globals';
 import { status as codes } from '@grpc/grpc-js';
-import { Batch } from '../../../shared/base/batch.ts';
+import { Batch } from '#shared/base/batch.ts';
 import { History } from '../../../services/proposer/history.ts';
-import { encodeCommands, encodeEntry } from '../../../shared/machine/entry.ts';
-import type { Answer, Refused } from '../../../shared/paxos/peers.ts';
-import type { Proposal } from '../../../shared/paxos/proposer/context.ts';
-import { writeBallot } from '../../../shared/wire/codec/fields.ts';
-import { ProposalEnd } from '../../../shared/wire/gen/synod/v1/history.ts';
-import { Protocol } from '../../../shared/wire/gen/synod/v1/proposer.ts';
-import { EntryKind } from '../../../shared/wire/gen/synod/v1/values.ts';
+import { encodeCommands, encodeEntry } from '#shared/machine/entry.ts';
+import type { Answer, Refused } from '#shared/paxos/peers.ts';
+import type { Proposal } from '#shared/paxos/proposer/context.ts';
+import { writeBallot } from '#shared/wire/codec/fields.ts';
+import { ProposalEnd } from '#shared/wire/gen/synod/v1/history.ts';
+import { Protocol } from '#shared/wire/gen/synod/v1/proposer.ts';
+import { EntryKind } from '#shared/wire/gen/synod/v1/values.ts';
 import { classic } from '../../support/paxos.ts';
 
 const CLIENT = 'ab'.repeat(16);

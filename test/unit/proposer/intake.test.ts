@@ -3,11 +3,11 @@
  * the test plays the machine.
  */
 import { expect, test } from '@jest/globals';
-import { Batch } from '../../../shared/base/batch.ts';
+import { Batch } from '#shared/base/batch.ts';
 import { Intake } from '../../../services/proposer/intake.ts';
 import type { Demand } from '../../../services/proposer/intake.ts';
 import { LOG_COST, WINDOW_BYTES } from '../../../services/proposer/window.ts';
-import type { ProposerEvent } from '../../../shared/paxos/proposer/proposer.ts';
+import type { ProposerEvent } from '#shared/paxos/proposer/proposer.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 
 const LARGE = Batch.of([new Uint8Array(1024 * 1024)]);

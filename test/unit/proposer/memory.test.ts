@@ -1,11 +1,11 @@
 /** A proposer keeps no values that nobody waits for. */
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { describe, expect, test } from '@jest/globals';
-import { Batch } from '../../../shared/base/batch.ts';
+import { Batch } from '#shared/base/batch.ts';
 import { createAdmission } from '../../../services/proposer/admission.ts';
-import { Fifo } from '../../../shared/base/fifo.ts';
-import { encodeEntry } from '../../../shared/machine/entry.ts';
-import { Sessions } from '../../../shared/machine/sessions.ts';
+import { Fifo } from '#shared/base/fifo.ts';
+import { encodeEntry } from '#shared/machine/entry.ts';
+import { Sessions } from '#shared/machine/sessions.ts';
 import { collectGarbage } from '../../support/garbage.ts';
 import { Acceptors, converse, ProposerRig } from '../paxos/hearts.ts';
 import { LOG, owner, rejected } from '../../support/paxos.ts';

@@ -5,16 +5,16 @@
  * order.
  */
 import { describe, expect, test } from '@jest/globals';
-import { Batch } from '../../../shared/base/batch.ts';
+import { Batch } from '#shared/base/batch.ts';
 import { Delays } from '../../../services/proposer/delays.ts';
 import { ProposerNode } from '../../../services/proposer/node.ts';
 import { WINDOW_BYTES } from '../../../services/proposer/window.ts';
-import { Fifo } from '../../../shared/base/fifo.ts';
-import { LIMITS } from '../../../shared/base/limits.ts';
-import { DEFAULT_TIMING } from '../../../shared/base/timing.ts';
-import type { ToAcceptor } from '../../../shared/paxos/messages.ts';
-import type { Answer } from '../../../shared/paxos/peers.ts';
-import { majority } from '../../../shared/paxos/quorum/quorum.ts';
+import { Fifo } from '#shared/base/fifo.ts';
+import { LIMITS } from '#shared/base/limits.ts';
+import { DEFAULT_TIMING } from '#shared/base/timing.ts';
+import type { ToAcceptor } from '#shared/paxos/messages.ts';
+import type { Answer } from '#shared/paxos/peers.ts';
+import { majority } from '#shared/paxos/quorum/quorum.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 import { Prng } from '../../support/prng.ts';
 import { silentLog } from '../../support/silent-log.ts';

@@ -4,14 +4,14 @@
  * Method: the sessions over an intake whose machine is this test.
  */
 import { beforeEach, describe, expect, test } from '@jest/globals';
-import { RESERVED_CLIENT_PREFIX } from '../../../shared/base/limits.ts';
+import { RESERVED_CLIENT_PREFIX } from '#shared/base/limits.ts';
 import { Intake } from '../../../services/proposer/intake.ts';
 import type { Origin } from '../../../services/proposer/intake.ts';
 import { OwnSessions } from '../../../services/proposer/own-sessions.ts';
 import type { OwnAnswer } from '../../../services/proposer/own-sessions.ts';
-import { decodeEntry } from '../../../shared/machine/entry.ts';
-import type { Command } from '../../../shared/machine/entry.ts';
-import type { Answer, Refused } from '../../../shared/paxos/peers.ts';
+import { decodeEntry } from '#shared/machine/entry.ts';
+import type { Command } from '#shared/machine/entry.ts';
+import type { Answer, Refused } from '#shared/paxos/peers.ts';
 
 interface Sent {
   readonly token: number;

@@ -5,22 +5,19 @@
 import { expect, jest, test } from '@jest/globals';
 import { ProposeStream } from '../../../services/proposer/propose-stream.ts';
 import { Propose } from '../../../services/proposer/propose.ts';
-import { LIMITS } from '../../../shared/base/limits.ts';
-import { DEFAULT_TIMING, timingOf } from '../../../shared/base/timing.ts';
-import { machineLog, RETENTION_LOG, STORES_LOG } from '../../../shared/machine/machines.ts';
+import { LIMITS } from '#shared/base/limits.ts';
+import { DEFAULT_TIMING, timingOf } from '#shared/base/timing.ts';
+import { machineLog, RETENTION_LOG, STORES_LOG } from '#shared/machine/machines.ts';
 import { Intake } from '../../../services/proposer/intake.ts';
 import type { Origin } from '../../../services/proposer/intake.ts';
 import { ProposerNode } from '../../../services/proposer/node.ts';
 import { OwnSessions } from '../../../services/proposer/own-sessions.ts';
-import { decodeEntry } from '../../../shared/machine/entry.ts';
-import type { Answer } from '../../../shared/paxos/peers.ts';
-import { majority } from '../../../shared/paxos/quorum/quorum.ts';
-import { writeHeader } from '../../../shared/wire/codec/header.ts';
-import { ProposeRequest } from '../../../shared/wire/gen/synod/v1/proposer_service.ts';
-import type {
-  ProposeStreamRequest,
-  ProposeStreamResponse,
-} from '../../../shared/wire/gen/synod/v1/proposer_service.ts';
+import { decodeEntry } from '#shared/machine/entry.ts';
+import type { Answer } from '#shared/paxos/peers.ts';
+import { majority } from '#shared/paxos/quorum/quorum.ts';
+import { writeHeader } from '#shared/wire/codec/header.ts';
+import { ProposeRequest } from '#shared/wire/gen/synod/v1/proposer_service.ts';
+import type { ProposeStreamRequest, ProposeStreamResponse } from '#shared/wire/gen/synod/v1/proposer_service.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 import { owner } from '../../support/paxos.ts';
 import { MemoryStream } from '../../support/calls.ts';

@@ -2,8 +2,8 @@
 import { createHash } from 'node:crypto';
 import { expect, test } from '@jest/globals';
 import { SMALL_TABLE_BYTES, TableReader } from '../../../services/proposer/session-tables.ts';
-import { Budget } from '../../../shared/base/budget.ts';
-import type { SessionsResponse } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
+import { Budget } from '#shared/base/budget.ts';
+import type { SessionsResponse } from '#shared/wire/gen/synod/v1/learner_service.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 import { silentLog } from '../../support/silent-log.ts';
 

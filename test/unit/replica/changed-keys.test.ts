@@ -6,16 +6,16 @@ import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:f
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
-import { atOnce } from '../../../shared/kv/steps.ts';
+import { atOnce } from '#shared/kv/steps.ts';
 import { applyAll } from '../../../services/local/embedded/memory-replica.ts';
-import { Batch } from '../../../shared/base/batch.ts';
-import { encodeEntry } from '../../../shared/machine/entry.ts';
-import type { ReadableRows, StateMachine } from '../../../shared/machine/state-machine.ts';
-import { openReplica } from '../../../shared/replica/lmdb/open.ts';
-import { LmdbDisk } from '../../../shared/replica/lmdb/disk.ts';
-import { addChecksums } from '../../../shared/replica/upgrade/checksums.ts';
-import { keys, KINDS } from '../../../shared/replica/keys.ts';
-import type { Replica } from '../../../shared/replica/replica.ts';
+import { Batch } from '#shared/base/batch.ts';
+import { encodeEntry } from '#shared/machine/entry.ts';
+import type { ReadableRows, StateMachine } from '#shared/machine/state-machine.ts';
+import { openReplica } from '#shared/replica/lmdb/open.ts';
+import { LmdbDisk } from '#shared/replica/lmdb/disk.ts';
+import { addChecksums } from '#shared/replica/upgrade/checksums.ts';
+import { keys, KINDS } from '#shared/replica/keys.ts';
+import type { Replica } from '#shared/replica/replica.ts';
 import { BALLOT, IDENTITY, command, open, checked } from './support.ts';
 
 const root = mkdtempSync(join(tmpdir(), 'synod-keys-'));

@@ -4,10 +4,10 @@
  */
 import { expect, test } from '@jest/globals';
 import { applyAll, MemoryDisk, openMemoryReplica } from '../../../services/local/embedded/memory-replica.ts';
-import { atOnce } from '../../../shared/kv/steps.ts';
-import type { Entry } from '../../../shared/machine/entry.ts';
-import { sessionOpening } from '../../../shared/machine/machines.ts';
-import type { Replica } from '../../../shared/replica/replica.ts';
+import { atOnce } from '#shared/kv/steps.ts';
+import type { Entry } from '#shared/machine/entry.ts';
+import { sessionOpening } from '#shared/machine/machines.ts';
+import type { Replica } from '#shared/replica/replica.ts';
 import { Prng } from '../../support/prng.ts';
 import { IDENTITY, batchesOf, clientOf, command, copyOf, open, sweepAll, takeCopy } from './support.ts';
 

@@ -1,8 +1,8 @@
 /** Goal: the checksum of a row is zlib's CRC-32, whatever its length. */
 import { crc32 } from 'node:zlib';
 import { expect, test } from '@jest/globals';
-import { isIntact, seal, unseal } from '../../../shared/replica/checksums.ts';
-import { keys } from '../../../shared/replica/keys.ts';
+import { isIntact, seal, unseal } from '#shared/replica/checksums.ts';
+import { keys } from '#shared/replica/keys.ts';
 
 test('a value of any length has the sum of zlib, and is not taken with a changed bit', () => {
   for (let length = 1; length < 300; length++) {

@@ -3,12 +3,12 @@
  * replicas in memory, with commands of version 9.
  */
 import { beforeAll, expect, jest, test } from '@jest/globals';
-import { atOnce } from '../../../shared/kv/steps.ts';
-import { storeLog } from '../../../shared/kv/log.ts';
+import { atOnce } from '#shared/kv/steps.ts';
+import { storeLog } from '#shared/kv/log.ts';
 import { skipRevisions, UNSAVED_BYTES } from '../../../services/cli/restore/revisions.ts';
 import { applyAll, MemoryDisk, openMemoryReplica } from '../../../services/local/embedded/memory-replica.ts';
-import { KINDS } from '../../../shared/replica/keys.ts';
-import { LeaseGrantRequest } from '../../../shared/wire/gen-store/etcd/rpc.ts';
+import { KINDS } from '#shared/replica/keys.ts';
+import { LeaseGrantRequest } from '#shared/wire/gen-store/etcd/rpc.ts';
 import {
   contentsOf,
   countRows,

@@ -8,7 +8,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
-import { LmdbDisk } from '../../../shared/replica/lmdb/disk.ts';
+import { LmdbDisk } from '#shared/replica/lmdb/disk.ts';
 import { sealed } from './support.ts';
 
 const root = mkdtempSync(join(tmpdir(), 'synod-pages-'));

@@ -3,16 +3,16 @@
  * machine (R11, R16). Method: stores in memory, whose rows of progress are cut to what 0.2.0 wrote.
  */
 import { expect, test } from '@jest/globals';
-import { LogNumbers } from '../../../shared/replica/log-numbers.ts';
-import { Rows } from '../../../shared/replica/rows.ts';
+import { LogNumbers } from '#shared/replica/log-numbers.ts';
+import { Rows } from '#shared/replica/rows.ts';
 import { applyAll, MemoryDisk, openMemoryReplica } from '../../../services/local/embedded/memory-replica.ts';
-import { Batch } from '../../../shared/base/batch.ts';
-import { encodeEntry } from '../../../shared/machine/entry.ts';
-import type { Entry } from '../../../shared/machine/entry.ts';
-import { machineLog, sessionOpening } from '../../../shared/machine/machines.ts';
-import type { StateMachine } from '../../../shared/machine/state-machine.ts';
-import { KINDS } from '../../../shared/replica/keys.ts';
-import type { Replica } from '../../../shared/replica/replica.ts';
+import { Batch } from '#shared/base/batch.ts';
+import { encodeEntry } from '#shared/machine/entry.ts';
+import type { Entry } from '#shared/machine/entry.ts';
+import { machineLog, sessionOpening } from '#shared/machine/machines.ts';
+import type { StateMachine } from '#shared/machine/state-machine.ts';
+import { KINDS } from '#shared/replica/keys.ts';
+import type { Replica } from '#shared/replica/replica.ts';
 import { BALLOT, IDENTITY, clientOf, command, open, copyOf, takeCopy } from './support.ts';
 
 const LOG = machineLog('mine');

@@ -8,7 +8,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { expect, test } from '@jest/globals';
-import { FREE_PAGE_OPTIONS } from '../../../shared/replica/lmdb/data-file.ts';
+import { FREE_PAGE_OPTIONS } from '#shared/replica/lmdb/data-file.ts';
 
 const HISTORY = fileURLToPath(new URL('free-pages.mjs', import.meta.url));
 

@@ -1,8 +1,8 @@
 /** Goal: a learner that runs does not forget its acceptors because a row on its disk is damaged. Method: a disk in memory. */
 import { expect, test } from '@jest/globals';
-import { rosterOf } from '../../../shared/membership/configuration.ts';
-import { KINDS } from '../../../shared/replica/keys.ts';
-import type { Replica } from '../../../shared/replica/replica.ts';
+import { rosterOf } from '#shared/membership/configuration.ts';
+import { KINDS } from '#shared/replica/keys.ts';
+import type { Replica } from '#shared/replica/replica.ts';
 import { MemoryDisk, openMemoryReplica } from '../../../services/local/embedded/memory-replica.ts';
 import { firstOf, nextOf } from '../../support/configurations.ts';
 import { IDENTITY } from './support.ts';

@@ -3,10 +3,10 @@
  * memory, with a digest every 16 slots.
  */
 import { describe, expect, test } from '@jest/globals';
-import { counters } from '../../../shared/machine/counters.ts';
-import type { Entry } from '../../../shared/machine/entry.ts';
-import { KINDS, numberInKey } from '../../../shared/replica/keys.ts';
-import type { Replica } from '../../../shared/replica/replica.ts';
+import { counters } from '#shared/machine/counters.ts';
+import type { Entry } from '#shared/machine/entry.ts';
+import { KINDS, numberInKey } from '#shared/replica/keys.ts';
+import type { Replica } from '#shared/replica/replica.ts';
 import { applyAll, MemoryDisk, openMemoryReplica } from '../../../services/local/embedded/memory-replica.ts';
 import { EVERYTHING, IDENTITY, batchesOf, clientOf, open, copyOf, takeCopy } from './support.ts';
 import { onEvent } from '../../support/replica.ts';

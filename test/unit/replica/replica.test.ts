@@ -2,19 +2,19 @@
 // it is durable. Method: the same logs through stores on disk and in memory, cut and restarted in different ways.
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals';
-import { KINDS } from '../../../shared/replica/keys.ts';
-import { LIMITS } from '../../../shared/base/limits.ts';
-import { Batch } from '../../../shared/base/batch.ts';
+import { KINDS } from '#shared/replica/keys.ts';
+import { LIMITS } from '#shared/base/limits.ts';
+import { Batch } from '#shared/base/batch.ts';
 import { Prng } from '../../support/prng.ts';
-import { encodeEntry } from '../../../shared/machine/entry.ts';
-import { DigestChain } from '../../../shared/replica/digest.ts';
+import { encodeEntry } from '#shared/machine/entry.ts';
+import { DigestChain } from '#shared/replica/digest.ts';
 import { collectGarbage } from '../../support/garbage.ts';
-import { Session } from '../../../shared/machine/session.ts';
-import { Sessions } from '../../../shared/machine/sessions.ts';
-import { inParts } from '../../../shared/replica/copies.ts';
-import type { Replica } from '../../../shared/replica/replica.ts';
-import type { ChosenBatch, Stopped } from '../../../shared/replica/types.ts';
-import { atOnce } from '../../../shared/kv/steps.ts';
+import { Session } from '#shared/machine/session.ts';
+import { Sessions } from '#shared/machine/sessions.ts';
+import { inParts } from '#shared/replica/copies.ts';
+import type { Replica } from '#shared/replica/replica.ts';
+import type { ChosenBatch, Stopped } from '#shared/replica/types.ts';
+import { atOnce } from '#shared/kv/steps.ts';
 import { applyAll } from '../../../services/local/embedded/memory-replica.ts';
 import { sessionTable } from '../../support/session-table.ts';
 import {

@@ -1,10 +1,10 @@
 /** The rows of request ids: they outlast restarts and copies, leave the disk once they have expired, and are missed if they are lost. */
 import { expect, test } from '@jest/globals';
 import { applyAll, MemoryDisk, openMemoryReplica } from '../../../services/local/embedded/memory-replica.ts';
-import { atOnce } from '../../../shared/kv/steps.ts';
-import { machineLog } from '../../../shared/machine/machines.ts';
-import { requestTag } from '../../../shared/machine/requests.ts';
-import { KINDS, numberInKey } from '../../../shared/replica/keys.ts';
+import { atOnce } from '#shared/kv/steps.ts';
+import { machineLog } from '#shared/machine/machines.ts';
+import { requestTag } from '#shared/machine/requests.ts';
+import { KINDS, numberInKey } from '#shared/replica/keys.ts';
 import { batchesOf, command, copyOf, IDENTITY, open, takeCopy } from './support.ts';
 
 const LOG = machineLog('echo');

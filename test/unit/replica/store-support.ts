@@ -1,17 +1,17 @@
 /** Logs of stores, with commands of the present version and of version 9, for the tests of a replica. */
 import { applyAll, openMemoryReplica } from '../../../services/local/embedded/memory-replica.ts';
 import type { MemoryDisk } from '../../../services/local/embedded/memory-replica.ts';
-import { encodeCommand, encodeRequest } from '../../../shared/kv/command.ts';
-import type { Change } from '../../../shared/kv/command.ts';
-import { storeLog } from '../../../shared/kv/log.ts';
-import { atOnce } from '../../../shared/kv/steps.ts';
-import type { Entry } from '../../../shared/machine/entry.ts';
-import { sessionOpening } from '../../../shared/machine/machines.ts';
-import { keys } from '../../../shared/replica/keys.ts';
-import type { Replica } from '../../../shared/replica/replica.ts';
-import type { ChosenBatch } from '../../../shared/replica/types.ts';
-import { DeleteRangeRequest, PutRequest } from '../../../shared/wire/gen-store/etcd/rpc.ts';
-import { Command as OldCommand } from '../../../shared/wire/gen-store/synod/store/upgrade/v1/command.ts';
+import { encodeCommand, encodeRequest } from '#shared/kv/command.ts';
+import type { Change } from '#shared/kv/command.ts';
+import { storeLog } from '#shared/kv/log.ts';
+import { atOnce } from '#shared/kv/steps.ts';
+import type { Entry } from '#shared/machine/entry.ts';
+import { sessionOpening } from '#shared/machine/machines.ts';
+import { keys } from '#shared/replica/keys.ts';
+import type { Replica } from '#shared/replica/replica.ts';
+import type { ChosenBatch } from '#shared/replica/types.ts';
+import { DeleteRangeRequest, PutRequest } from '#shared/wire/gen-store/etcd/rpc.ts';
+import { Command as OldCommand } from '#shared/wire/gen-store/synod/store/upgrade/v1/command.ts';
 import { IDENTITY, batchesOf, checked, clientOf, command } from './support.ts';
 
 export const STORE = storeLog(1);

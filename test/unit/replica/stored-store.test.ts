@@ -4,10 +4,10 @@
  */
 import { describe, expect, test } from '@jest/globals';
 import { applyAll, MemoryDisk } from '../../../services/local/embedded/memory-replica.ts';
-import { storeLog } from '../../../shared/kv/log.ts';
-import { KIND, kindIn } from '../../../shared/kv/rows.ts';
-import { atOnce } from '../../../shared/kv/steps.ts';
-import { KINDS, PREFIX_BYTES } from '../../../shared/replica/keys.ts';
+import { storeLog } from '#shared/kv/log.ts';
+import { KIND, kindIn } from '#shared/kv/rows.ts';
+import { atOnce } from '#shared/kv/steps.ts';
+import { KINDS, PREFIX_BYTES } from '#shared/replica/keys.ts';
 import {
   contentsOf,
   countRows,

@@ -1,7 +1,7 @@
 /** The process that `faults.test.ts` kills: goes on with log "x" and prints each slot below which it was told that all is durable. */
 import { writeSync } from 'node:fs';
 import { applyAll } from '../../../services/local/embedded/memory-replica.ts';
-import { openReplica } from '../../../shared/replica/lmdb/open.ts';
+import { openReplica } from '#shared/replica/lmdb/open.ts';
 import { IDENTITY, batchesOf, someLog } from './support.ts';
 
 const folder = process.argv[2] ?? '';

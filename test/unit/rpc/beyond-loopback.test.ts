@@ -3,11 +3,11 @@ import { Socket } from 'node:net';
 import { credentials } from '@grpc/grpc-js';
 import { expect, test } from '@jest/globals';
 import { learnerSettings } from '../../../services/learner/config.ts';
-import { GuardedCredentials } from '../../../shared/rpc/guarded-credentials.ts';
-import { createMembership } from '../../../shared/rpc/create-membership.ts';
-import type { Membership } from '../../../shared/rpc/membership.ts';
-import { StoreListeners } from '../../../shared/rpc/store-listeners.ts';
-import { Metrics } from '../../../shared/process/telemetry/metrics.ts';
+import { GuardedCredentials } from '#shared/rpc/guarded-credentials.ts';
+import { createMembership } from '#shared/rpc/create-membership.ts';
+import type { Membership } from '#shared/rpc/membership.ts';
+import { StoreListeners } from '#shared/rpc/store-listeners.ts';
+import { Metrics } from '#shared/process/telemetry/metrics.ts';
 import { SECRET } from '../../support/secret.ts';
 import { silentLog } from '../../support/silent-log.ts';
 

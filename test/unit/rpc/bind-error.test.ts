@@ -1,8 +1,8 @@
 /** Goal: a role that cannot listen is started again if the cause may pass. Method: Node's errors, and one real attempt. */
 import { expect, test } from '@jest/globals';
-import { HttpServer } from '../../../shared/rpc/http.ts';
+import { HttpServer } from '#shared/rpc/http.ts';
 import { silentLog } from '../../support/silent-log.ts';
-import { bindError } from '../../../shared/rpc/bind-error.ts';
+import { bindError } from '#shared/rpc/bind-error.ts';
 
 test.each([
   ['getaddrinfo', 'EAI_AGAIN', 'UNAVAILABLE', 'address-missing'],

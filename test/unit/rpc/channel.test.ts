@@ -9,14 +9,14 @@ import type { OutgoingHttpHeaders, ServerHttp2Stream, Settings } from 'node:http
 import { createServer, Socket } from 'node:net';
 import type { AddressInfo, Server } from 'node:net';
 import { afterEach, expect, jest, test } from '@jest/globals';
-import { Channel } from '../../../shared/rpc/link/channel.ts';
-import type { ChannelOptions } from '../../../shared/rpc/link/channel.ts';
-import { LIVENESS_CHECK_MS } from '../../../shared/rpc/link/session.ts';
-import { FRAME } from '../../../shared/rpc/server/frames.ts';
-import { framed } from '../../../shared/rpc/server/output.ts';
-import { raw } from '../../../shared/wire/raw.ts';
+import { Channel } from '#shared/rpc/link/channel.ts';
+import type { ChannelOptions } from '#shared/rpc/link/channel.ts';
+import { LIVENESS_CHECK_MS } from '#shared/rpc/link/session.ts';
+import { FRAME } from '#shared/rpc/server/frames.ts';
+import { framed } from '#shared/rpc/server/output.ts';
+import { raw } from '#shared/wire/raw.ts';
 import { frame, uint32 } from '../../support/raw-client.ts';
-import { backgroundClock } from '../../../shared/process/clock.ts';
+import { backgroundClock } from '#shared/process/clock.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 import { until } from '../../support/until.ts';
 

@@ -10,15 +10,15 @@ import { gzipSync } from 'node:zlib';
 import { createServer as createTlsServer } from 'node:tls';
 import { credentials } from '@grpc/grpc-js';
 import { afterEach, expect, jest, test } from '@jest/globals';
-import { securedBy } from '../../../shared/client/tls.ts';
-import { GRACE_MS } from '../../../shared/rpc/guarded-credentials.ts';
-import { errorReader } from '../../../shared/rpc/call-error.ts';
-import { connect } from '../../../shared/rpc/connection.ts';
-import type { Connection, ConnectOptions } from '../../../shared/rpc/connection.ts';
-import { STUCK_MS } from '../../../shared/rpc/tuning.ts';
-import { AcceptorServiceService } from '../../../shared/wire/gen/synod/v1/acceptor_service.ts';
-import { ConfigurationServiceService } from '../../../shared/wire/gen/synod/v1/configuration_service.ts';
-import { PARTS_MAX } from '../../../shared/wire/parts.ts';
+import { securedBy } from '#shared/client/tls.ts';
+import { GRACE_MS } from '#shared/rpc/guarded-credentials.ts';
+import { errorReader } from '#shared/rpc/call-error.ts';
+import { connect } from '#shared/rpc/connection.ts';
+import type { Connection, ConnectOptions } from '#shared/rpc/connection.ts';
+import { STUCK_MS } from '#shared/rpc/tuning.ts';
+import { AcceptorServiceService } from '#shared/wire/gen/synod/v1/acceptor_service.ts';
+import { ConfigurationServiceService } from '#shared/wire/gen/synod/v1/configuration_service.ts';
+import { PARTS_MAX } from '#shared/wire/parts.ts';
 import { until } from '../../support/until.ts';
 import { collectGarbage } from '../../support/garbage.ts';
 
@@ -226,7 +226,7 @@ test('the native part of a session is not collected as soon as the session ends'
 
 test('only our own sessions forbid pushes, also beside a second copy of Synod', async () => {
   await jest.isolateModulesAsync(async () => {
-    await import('../../../shared/rpc/guarded-credentials.ts');
+    await import('#shared/rpc/guarded-credentials.ts');
   });
   const server = answering(EMPTY, {}, { 'grpc-status': 0 });
   const allowed: unknown[] = [];

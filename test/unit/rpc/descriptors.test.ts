@@ -1,6 +1,6 @@
 /** Goal: connections never take all descriptors of a role, whatever its limit is. */
 import { expect, test } from '@jest/globals';
-import { connectionsMaxOf, descriptorsIn } from '../../../shared/rpc/descriptors.ts';
+import { connectionsMaxOf, descriptorsIn } from '#shared/rpc/descriptors.ts';
 
 test.each([256, 1_024, 4_096, 20_000])('with %i descriptors, clients and members leave a third of them free', (all) => {
   expect(2 * connectionsMaxOf(10_000, all)).toBeLessThan((2 * all) / 3);

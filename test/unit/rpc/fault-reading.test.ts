@@ -3,15 +3,15 @@
  * messages until they are told to pause.
  */
 import { beforeEach, describe, expect, test } from '@jest/globals';
-import { ClientCall } from '../../../shared/rpc/faults/client-call.ts';
-import type { RawCall } from '../../../shared/rpc/link/call.ts';
-import type { Route, ServedCall } from '../../../shared/rpc/server/call.ts';
-import { judgedRoute } from '../../../shared/rpc/faults/server-call.ts';
-import { FaultTable } from '../../../shared/rpc/faults/table.ts';
-import type { Peer } from '../../../shared/rpc/faults/table.ts';
-import type { Header } from '../../../shared/wire/codec/header.ts';
-import { encodePeerHello } from '../../../shared/wire/codec/peers.ts';
-import { PeerServiceService } from '../../../shared/wire/gen/synod/v1/peer_service.ts';
+import { ClientCall } from '#shared/rpc/faults/client-call.ts';
+import type { RawCall } from '#shared/rpc/link/call.ts';
+import type { Route, ServedCall } from '#shared/rpc/server/call.ts';
+import { judgedRoute } from '#shared/rpc/faults/server-call.ts';
+import { FaultTable } from '#shared/rpc/faults/table.ts';
+import type { Peer } from '#shared/rpc/faults/table.ts';
+import type { Header } from '#shared/wire/codec/header.ts';
+import { encodePeerHello } from '#shared/wire/codec/peers.ts';
+import { PeerServiceService } from '#shared/wire/gen/synod/v1/peer_service.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 
 const ONE: Peer = { role: 'proposer', id: 1 };

@@ -5,12 +5,12 @@
 import { beforeEach, describe, expect, test } from '@jest/globals';
 import * as fc from 'fast-check';
 import { Prng } from '../../support/prng.ts';
-import { JudgedCall } from '../../../shared/rpc/faults/judged-call.ts';
-import type { Lane } from '../../../shared/rpc/faults/lane.ts';
-import { FaultTable } from '../../../shared/rpc/faults/table.ts';
-import type { Peer } from '../../../shared/rpc/faults/table.ts';
-import { actionText, FAULT_LIMITS, faultText, readFault, writeFault } from '../../../shared/wire/codec/fault.ts';
-import type { Fault, FaultAction } from '../../../shared/wire/codec/fault.ts';
+import { JudgedCall } from '#shared/rpc/faults/judged-call.ts';
+import type { Lane } from '#shared/rpc/faults/lane.ts';
+import { FaultTable } from '#shared/rpc/faults/table.ts';
+import type { Peer } from '#shared/rpc/faults/table.ts';
+import { actionText, FAULT_LIMITS, faultText, readFault, writeFault } from '#shared/wire/codec/fault.ts';
+import type { Fault, FaultAction } from '#shared/wire/codec/fault.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 
 const ONE: Peer = { role: 'proposer', id: 1 };

@@ -10,10 +10,10 @@ import { join } from 'node:path';
 import type { TLSSocket } from 'node:tls';
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { learnerSettings } from '../../../services/learner/config.ts';
-import { StoreListeners } from '../../../shared/rpc/store-listeners.ts';
-import { TlsMembership } from '../../../shared/rpc/tls/membership.ts';
-import { KVService } from '../../../shared/wire/gen-store/etcd/rpc.ts';
-import { STORE_RIGHTS } from '../../../shared/wire/store-rights.ts';
+import { StoreListeners } from '#shared/rpc/store-listeners.ts';
+import { TlsMembership } from '#shared/rpc/tls/membership.ts';
+import { KVService } from '#shared/wire/gen-store/etcd/rpc.ts';
+import { STORE_RIGHTS } from '#shared/wire/store-rights.ts';
 import { authorityOf, rightPair } from '../../support/certificates.ts';
 import { silentLog } from '../../support/silent-log.ts';
 

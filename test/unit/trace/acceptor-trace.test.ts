@@ -1,12 +1,12 @@
 // Goal: an acceptor tells who asked, also at fast ballots, which are everybody's. Method: its trace alone, with events made by hand.
 import { describe, expect, test } from '@jest/globals';
-import { Batch } from '../../../shared/base/batch.ts';
-import { encodeEntry } from '../../../shared/machine/entry.ts';
-import { BALLOT_ZERO, CLASSIC, FAST, type Ballot } from '../../../shared/paxos/ballot.ts';
-import type { AcceptorEvent } from '../../../shared/paxos/acceptor/acceptor.ts';
+import { Batch } from '#shared/base/batch.ts';
+import { encodeEntry } from '#shared/machine/entry.ts';
+import { BALLOT_ZERO, CLASSIC, FAST, type Ballot } from '#shared/paxos/ballot.ts';
+import type { AcceptorEvent } from '#shared/paxos/acceptor/acceptor.ts';
 import { AcceptorTrace } from '../../../services/acceptor/trace.ts';
-import { Tracer } from '../../../shared/trace/tracer.ts';
-import type { AnyTraceEvent } from '../../../shared/wire/codec/trace.ts';
+import { Tracer } from '#shared/trace/tracer.ts';
+import type { AnyTraceEvent } from '#shared/wire/codec/trace.ts';
 
 const INCARNATION = 'ab'.repeat(8);
 /** A fast ballot that proposer 1 opened, and a classic one of its own. */

@@ -1,12 +1,12 @@
 // Goal: one order in which no message is received before it was sent, whatever the clocks say; and charts that show it.
 import { describe, expect, test } from '@jest/globals';
 import { TextChart } from '../../../services/cli/trace/chart.ts';
-import { lanesOf, Rows } from '../../../shared/ops/trace/rows.ts';
+import { lanesOf, Rows } from '#shared/ops/trace/rows.ts';
 import { sceneOf, renderSvg } from '../../../services/cli/trace/svg.ts';
-import { memberShort, TraceMerger } from '../../../shared/client/trace.ts';
-import type { Traced, TraceMember } from '../../../shared/client/trace.ts';
-import { columnsOf } from '../../../shared/ops/text.ts';
-import { CLASSIC } from '../../../shared/paxos/ballot.ts';
+import { memberShort, TraceMerger } from '#shared/client/trace.ts';
+import type { Traced, TraceMember } from '#shared/client/trace.ts';
+import { columnsOf } from '#shared/ops/text.ts';
+import { CLASSIC } from '#shared/paxos/ballot.ts';
 
 const p1: TraceMember = { role: 'proposer', id: 1 };
 const acceptor = (id: number): TraceMember => ({ role: 'acceptor', id });

@@ -1,8 +1,8 @@
 /** Goal: what a role keeps of its past is bounded, and holds what people look for. */
 import { expect, test } from '@jest/globals';
-import { BALLOT_ZERO as ballot } from '../../../shared/paxos/ballot.ts';
-import { RECENT_LIMITS, Recent } from '../../../shared/trace/recent.ts';
-import type { RoleStep } from '../../../shared/trace/recent.ts';
+import { BALLOT_ZERO as ballot } from '#shared/paxos/ballot.ts';
+import { RECENT_LIMITS, Recent } from '#shared/trace/recent.ts';
+import type { RoleStep } from '#shared/trace/recent.ts';
 
 const { steps: STEPS, lasting: LASTING, slowMs } = RECENT_LIMITS;
 

@@ -1,14 +1,14 @@
 // Goal: a follower sees what it asked for, and a slow one makes nobody wait. Method: a tracer alone, with events made by hand.
 import { describe, expect, jest, test } from '@jest/globals';
-import { encodeEntry } from '../../../shared/machine/entry.ts';
-import type { Ballot } from '../../../shared/paxos/ballot.ts';
-import { CLASSIC } from '../../../shared/paxos/ballot.ts';
-import { Tracer, type TraceDraft } from '../../../shared/trace/tracer.ts';
-import { storeLog } from '../../../shared/kv/log.ts';
-import type { AnyTraceEvent, TraceFilter } from '../../../shared/wire/codec/trace.ts';
-import { readFollow, readTraceEvent, writeTraceEvent } from '../../../shared/wire/codec/trace.ts';
-import { TraceEvent } from '../../../shared/wire/gen/synod/v1/trace.ts';
-import { TraceServiceFollowRequest } from '../../../shared/wire/gen/synod/v1/trace_service.ts';
+import { encodeEntry } from '#shared/machine/entry.ts';
+import type { Ballot } from '#shared/paxos/ballot.ts';
+import { CLASSIC } from '#shared/paxos/ballot.ts';
+import { Tracer, type TraceDraft } from '#shared/trace/tracer.ts';
+import { storeLog } from '#shared/kv/log.ts';
+import type { AnyTraceEvent, TraceFilter } from '#shared/wire/codec/trace.ts';
+import { readFollow, readTraceEvent, writeTraceEvent } from '#shared/wire/codec/trace.ts';
+import { TraceEvent } from '#shared/wire/gen/synod/v1/trace.ts';
+import { TraceServiceFollowRequest } from '#shared/wire/gen/synod/v1/trace_service.ts';
 
 const EVERYTHING: TraceFilter = { log: undefined, proposal: undefined, queueEvents: 100, values: true, idle: true };
 const ballot: Ballot = { round: 1, proposer: 1, incarnation: '0123456789abcdef', kind: CLASSIC };

@@ -1,9 +1,9 @@
 /** Goal: a line of a trace claims no more than its event says. */
 import { expect, test } from '@jest/globals';
-import type { Traced } from '../../../shared/client/trace.ts';
-import { answerDraft } from '../../../shared/trace/messages.ts';
-import { BALLOT_ZERO } from '../../../shared/paxos/ballot.ts';
-import { describe } from '../../../shared/ops/trace/words.ts';
+import type { Traced } from '#shared/client/trace.ts';
+import { answerDraft } from '#shared/trace/messages.ts';
+import { BALLOT_ZERO } from '#shared/paxos/ballot.ts';
+import { describe } from '#shared/ops/trace/words.ts';
 
 test('an answer with an error names its outcome, and is not called a refusal', () => {
   const error = { code: 'DEADLINE_EXCEEDED', message: 'not chosen in time', outcome: 'unknown' } as const;

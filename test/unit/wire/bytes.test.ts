@@ -3,8 +3,8 @@
  * bytes that an independent implementation writes from the page, with every field set, with each case of each oneof, and with none.
  */
 import { describe, expect, test } from '@jest/globals';
-import { encoded, withSharedAnswers } from '../../../shared/wire/encoded.ts';
-import { PutRequest } from '../../../shared/wire/gen-store/etcd/rpc.ts';
+import { encoded, withSharedAnswers } from '#shared/wire/encoded.ts';
+import { PutRequest } from '#shared/wire/gen-store/etcd/rpc.ts';
 import { messageOf } from '../../support/message.ts';
 import { loadGenerated, loadMessages } from '../../support/reflect.ts';
 import type { Field, Message } from '../../support/reflect.ts';

@@ -1,13 +1,13 @@
 /** Goal: what a client gets wrong is refused with the value and the limit, before it enters a log; and statuses carry the outcome. */
 import { describe, expect, test } from '@jest/globals';
-import { InvariantError } from '../../../shared/base/assert.ts';
-import { SynodError } from '../../../shared/base/errors.ts';
-import { parseProposalId } from '../../../shared/client/proposal-id.ts';
-import { ReadRequest } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
-import { LearnerServiceService } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
-import { AcceptorServiceService } from '../../../shared/wire/gen/synod/v1/acceptor_service.ts';
-import { Proposals, ProposeStreamHello } from '../../../shared/wire/gen/synod/v1/proposer.ts';
-import { OpenSessionRequest, ProposeRequest } from '../../../shared/wire/gen/synod/v1/proposer_service.ts';
+import { InvariantError } from '#shared/base/assert.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import { parseProposalId } from '#shared/client/proposal-id.ts';
+import { ReadRequest } from '#shared/wire/gen/synod/v1/learner_service.ts';
+import { LearnerServiceService } from '#shared/wire/gen/synod/v1/learner_service.ts';
+import { AcceptorServiceService } from '#shared/wire/gen/synod/v1/acceptor_service.ts';
+import { Proposals, ProposeStreamHello } from '#shared/wire/gen/synod/v1/proposer.ts';
+import { OpenSessionRequest, ProposeRequest } from '#shared/wire/gen/synod/v1/proposer_service.ts';
 import {
   PAYLOAD_BYTES_MAX,
   readOpenSessionRequest,
@@ -15,10 +15,10 @@ import {
   readProposeRequest,
   readProposeStreamHello,
   readRange,
-} from '../../../shared/wire/codec/client.ts';
-import { served } from '../../../shared/wire/raw.ts';
+} from '#shared/wire/codec/client.ts';
+import { served } from '#shared/wire/raw.ts';
 import { messageOf } from '../../support/message.ts';
-import { codeNumber, codeOf, errorOf, LEADER_TRAILER, OUTCOME_TRAILER, statusOf } from '../../../shared/wire/status.ts';
+import { codeNumber, codeOf, errorOf, LEADER_TRAILER, OUTCOME_TRAILER, statusOf } from '#shared/wire/status.ts';
 
 const payload = new Uint8Array([1]);
 const client = new Uint8Array(16).fill(0xab);

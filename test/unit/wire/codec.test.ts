@@ -4,30 +4,26 @@
  */
 import { describe, expect, test } from '@jest/globals';
 import * as fc from 'fast-check';
-import { Batch } from '../../../shared/base/batch.ts';
-import { SynodError } from '../../../shared/base/errors.ts';
-import { BALLOT_ZERO } from '../../../shared/paxos/ballot.ts';
-import type { Ballot } from '../../../shared/paxos/ballot.ts';
-import type { Introduction, RosterState } from '../../../shared/membership/introduction.ts';
-import { ENDED_TIP } from '../../../shared/paxos/messages.ts';
-import type { AcceptorRecord, FromAcceptor, ToAcceptor, ToLearner } from '../../../shared/paxos/messages.ts';
-import type { PeerMessage } from '../../../shared/paxos/peers.ts';
-import * as acceptor from '../../../shared/wire/codec/acceptor.ts';
-import { checkHeader, readClientHeader, readHeader, writeHeader } from '../../../shared/wire/codec/header.ts';
-import type { Header } from '../../../shared/wire/codec/header.ts';
-import * as introduction from '../../../shared/wire/codec/introduction.ts';
-import { PROTOCOL } from '../../../shared/wire/protocol.ts';
-import * as learner from '../../../shared/wire/codec/learner.ts';
-import type { FromLearner, ToLearnerOrTip } from '../../../shared/wire/codec/learner.ts';
-import * as peers from '../../../shared/wire/codec/peers.ts';
-import { decodeRecord, encodeRecord, voteReader } from '../../../shared/wire/codec/record.ts';
-import { AcceptorRecord as DiskRecord } from '../../../shared/wire/gen/journal/v1/record.ts';
-import { FollowResponse, SessionRequest } from '../../../shared/wire/gen/synod/v1/acceptor.ts';
-import {
-  ForwardingResponse,
-  HeartbeatsRequest,
-  HeartbeatsResponse,
-} from '../../../shared/wire/gen/synod/v1/peer_service.ts';
+import { Batch } from '#shared/base/batch.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import { BALLOT_ZERO } from '#shared/paxos/ballot.ts';
+import type { Ballot } from '#shared/paxos/ballot.ts';
+import type { Introduction, RosterState } from '#shared/membership/introduction.ts';
+import { ENDED_TIP } from '#shared/paxos/messages.ts';
+import type { AcceptorRecord, FromAcceptor, ToAcceptor, ToLearner } from '#shared/paxos/messages.ts';
+import type { PeerMessage } from '#shared/paxos/peers.ts';
+import * as acceptor from '#shared/wire/codec/acceptor.ts';
+import { checkHeader, readClientHeader, readHeader, writeHeader } from '#shared/wire/codec/header.ts';
+import type { Header } from '#shared/wire/codec/header.ts';
+import * as introduction from '#shared/wire/codec/introduction.ts';
+import { PROTOCOL } from '#shared/wire/protocol.ts';
+import * as learner from '#shared/wire/codec/learner.ts';
+import type { FromLearner, ToLearnerOrTip } from '#shared/wire/codec/learner.ts';
+import * as peers from '#shared/wire/codec/peers.ts';
+import { decodeRecord, encodeRecord, voteReader } from '#shared/wire/codec/record.ts';
+import { AcceptorRecord as DiskRecord } from '#shared/wire/gen/journal/v1/record.ts';
+import { FollowResponse, SessionRequest } from '#shared/wire/gen/synod/v1/acceptor.ts';
+import { ForwardingResponse, HeartbeatsRequest, HeartbeatsResponse } from '#shared/wire/gen/synod/v1/peer_service.ts';
 
 const ballot: Ballot = { round: 7, proposer: 2, incarnation: '00ff9f86d0810a55', kind: 1 };
 const fast: Ballot = { ...ballot, round: 2 ** 48, kind: 0 };

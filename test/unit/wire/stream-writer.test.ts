@@ -1,8 +1,8 @@
 /** Goal: a writer's queue is bounded, batches form by themselves, and order is kept (R14). Method: a stream that the test drives. */
 import { describe, expect, test } from '@jest/globals';
-import { Backoff } from '../../../shared/base/backoff.ts';
-import { StreamWriter } from '../../../shared/wire/stream-writer.ts';
-import type { StreamWriterOptions } from '../../../shared/wire/stream-writer.ts';
+import { Backoff } from '#shared/base/backoff.ts';
+import { StreamWriter } from '#shared/wire/stream-writer.ts';
+import type { StreamWriterOptions } from '#shared/wire/stream-writer.ts';
 
 /** Full with four bytes. */
 class FakeStream {

@@ -4,30 +4,30 @@
  * That layout stores the state of a key twice: in the key's own row, and in its newest event. A key is salvaged only if
  * both are intact and agree. Either one alone could be stale, because a newer row may be exactly what was lost.
  */
-import { isIntact, unseal } from '../../../../shared/replica/checksums.ts';
-import { keys, KINDS, logInKey, PREFIX_BYTES } from '../../../../shared/replica/keys.ts';
-import type { OfflineDisk } from '../../../../shared/replica/lmdb/offline.ts';
-import type { Progress } from '../../../../shared/replica/progress.ts';
-import { DAMAGED, RowView } from '../../../../shared/replica/rows.ts';
-import { copyOf } from '../../../../shared/base/bytes.ts';
+import { isIntact, unseal } from '#shared/replica/checksums.ts';
+import { keys, KINDS, logInKey, PREFIX_BYTES } from '#shared/replica/keys.ts';
+import type { OfflineDisk } from '#shared/replica/lmdb/offline.ts';
+import type { Progress } from '#shared/replica/progress.ts';
+import { DAMAGED, RowView } from '#shared/replica/rows.ts';
+import { copyOf } from '#shared/base/bytes.ts';
 import { DAMAGED_ROW, Salvaged } from '../salvaged.ts';
-import { SynodError } from '../../../../shared/base/errors.ts';
-import { decodeText } from '../../../../shared/base/text.ts';
-import { RowSum } from '../../../../shared/machine/row-sum.ts';
-import { KEY_BYTES_MAX } from '../../../../shared/machine/state-machine.ts';
-import type { Row } from '../../../../shared/machine/state-machine.ts';
-import { bankOf, storedKey } from '../../../../shared/kv/upgrade/banks.ts';
-import { readHead } from '../../../../shared/kv/upgrade/head.ts';
-import { leaseOf } from '../../../../shared/kv/upgrade/leases.ts';
-import { markOver } from '../../../../shared/kv/upgrade/marks.ts';
-import { readRights } from '../../../../shared/kv/upgrade/rights.ts';
-import { idIn, KIND, readEvent, readKey, readMark, rowKeys } from '../../../../shared/kv/upgrade/rows.ts';
-import type { KeyState, Mark, Place } from '../../../../shared/kv/upgrade/rows.ts';
-import type { Recorded } from '../../../../shared/kv/snapshot.ts';
-import { rowKeyOf } from '../../../../shared/kv/upgrade/trie.ts';
-import { showName } from '../../../../shared/ops/text.ts';
-import { leaseText } from '../../../../shared/ops/values.ts';
-import { Role, User } from '../../../../shared/wire/gen-store/etcd/auth.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import { decodeText } from '#shared/base/text.ts';
+import { RowSum } from '#shared/machine/row-sum.ts';
+import { KEY_BYTES_MAX } from '#shared/machine/state-machine.ts';
+import type { Row } from '#shared/machine/state-machine.ts';
+import { bankOf, storedKey } from '#shared/kv/upgrade/banks.ts';
+import { readHead } from '#shared/kv/upgrade/head.ts';
+import { leaseOf } from '#shared/kv/upgrade/leases.ts';
+import { markOver } from '#shared/kv/upgrade/marks.ts';
+import { readRights } from '#shared/kv/upgrade/rights.ts';
+import { idIn, KIND, readEvent, readKey, readMark, rowKeys } from '#shared/kv/upgrade/rows.ts';
+import type { KeyState, Mark, Place } from '#shared/kv/upgrade/rows.ts';
+import type { Recorded } from '#shared/kv/snapshot.ts';
+import { rowKeyOf } from '#shared/kv/upgrade/trie.ts';
+import { showName } from '#shared/ops/text.ts';
+import { leaseText } from '#shared/ops/values.ts';
+import { Role, User } from '#shared/wire/gen-store/etcd/auth.ts';
 import { showKey } from '../../store/shown.ts';
 
 /** What the intact rows reveal about one key. */

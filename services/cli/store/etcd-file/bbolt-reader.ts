@@ -2,7 +2,7 @@
  * Reads the buckets of a bbolt file. Every offset and count is validated, so time and memory stay bounded for any
  * input.
  */
-import { SynodError } from '../../../../shared/base/errors.ts';
+import { SynodError } from '#shared/base/errors.ts';
 import {
   BRANCH,
   BUCKET_BYTES,

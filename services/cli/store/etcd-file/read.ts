@@ -1,15 +1,15 @@
 /** Converts an etcd snapshot file to Synod's snapshot records. */
 import { tmpdir } from 'node:os';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { messageOf, SynodError } from '../../../../shared/base/errors.ts';
-import { LIMITS } from '../../../../shared/base/limits.ts';
-import { decodeText } from '../../../../shared/base/text.ts';
-import { isUsableBcrypt } from '../../../../shared/kv/passwords.ts';
-import type { Recorded } from '../../../../shared/kv/snapshot.ts';
-import { ByteReader, ByteWriter } from '../../../../shared/machine/bytes.ts';
-import { Role, User } from '../../../../shared/wire/gen-store/etcd/auth.ts';
-import { KeyValue } from '../../../../shared/wire/gen-store/etcd/kv.ts';
-import { SnapshotLease } from '../../../../shared/wire/gen-store/synod/store/v1/snapshot.ts';
+import { messageOf, SynodError } from '#shared/base/errors.ts';
+import { LIMITS } from '#shared/base/limits.ts';
+import { decodeText } from '#shared/base/text.ts';
+import { isUsableBcrypt } from '#shared/kv/passwords.ts';
+import type { Recorded } from '#shared/kv/snapshot.ts';
+import { ByteReader, ByteWriter } from '#shared/machine/bytes.ts';
+import { Role, User } from '#shared/wire/gen-store/etcd/auth.ts';
+import { KeyValue } from '#shared/wire/gen-store/etcd/kv.ts';
+import { SnapshotLease } from '#shared/wire/gen-store/synod/store/v1/snapshot.ts';
 import { BboltReader, damaged } from './bbolt-reader.ts';
 import type { Entry, Source } from './bbolt-reader.ts';
 import { AUTH, BUCKET, COMPACTIONS, isTombstone, revisionIn } from './schema.ts';

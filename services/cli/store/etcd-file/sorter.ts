@@ -5,8 +5,8 @@
 import { randomBytes } from 'node:crypto';
 import { appendFileSync, closeSync, openSync, unlinkSync } from 'node:fs';
 import { join } from 'node:path';
-import { messageOf, SynodError } from '../../../../shared/base/errors.ts';
-import { ByteReader, putVarint, varintSize } from '../../../../shared/machine/bytes.ts';
+import { messageOf, SynodError } from '#shared/base/errors.ts';
+import { ByteReader, putVarint, varintSize } from '#shared/machine/bytes.ts';
 import { readAt } from '../read-at.ts';
 
 export interface Pair {

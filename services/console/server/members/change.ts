@@ -1,29 +1,29 @@
 /** R17: previews and makes a change to the set of acceptors, with the same code as `synodctl acceptor`. */
-import { SynodError } from '../../../../shared/base/errors.ts';
-import { DEFAULT_TIMING } from '../../../../shared/base/timing.ts';
-import { recommendedLearners } from '../../../../shared/paxos/quorum/losses.ts';
-import { idsOf, quorumOf } from '../../../../shared/membership/configuration.ts';
-import type { Configuration } from '../../../../shared/membership/configuration.ts';
-import { changeText, differencesOf } from '../../../../shared/membership/differences.ts';
-import type { Difference } from '../../../../shared/membership/differences.ts';
-import type { Acceptors, Plan, RequestedChange } from '../../../../shared/ops/configuration/acceptors.ts';
-import { examinePlan } from '../../../../shared/ops/configuration/examine.ts';
-import { acceptorsOf, withLocalAddresses } from '../../../../shared/ops/configuration/operator.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import { DEFAULT_TIMING } from '#shared/base/timing.ts';
+import { recommendedLearners } from '#shared/paxos/quorum/losses.ts';
+import { idsOf, quorumOf } from '#shared/membership/configuration.ts';
+import type { Configuration } from '#shared/membership/configuration.ts';
+import { changeText, differencesOf } from '#shared/membership/differences.ts';
+import type { Difference } from '#shared/membership/differences.ts';
+import type { Acceptors, Plan, RequestedChange } from '#shared/ops/configuration/acceptors.ts';
+import { examinePlan } from '#shared/ops/configuration/examine.ts';
+import { acceptorsOf, withLocalAddresses } from '#shared/ops/configuration/operator.ts';
 import {
   cutOffThen,
   survivableMachineLosses,
   nonVotingBefore,
   nonVotingAfter,
   risksOf,
-} from '../../../../shared/ops/configuration/words.ts';
-import type { Remark, Risk } from '../../../../shared/ops/configuration/words.ts';
-import type { Reach } from '../../../../shared/ops/reach.ts';
+} from '#shared/ops/configuration/words.ts';
+import type { Remark, Risk } from '#shared/ops/configuration/words.ts';
+import type { Reach } from '#shared/ops/reach.ts';
 import type { ChangePreview, ChangeRequest, Previewed, Side } from '../../api/members.ts';
 import type { Text, Assessment } from '../../api/protocol.ts';
 import type { ConsoleContext } from '../route.ts';
 import { verdict } from './quorums.ts';
-import { shellText } from '../../../../shared/ops/text.ts';
-import { listText, sentence, verbatim } from '../../../../shared/ops/language.ts';
+import { shellText } from '#shared/ops/text.ts';
+import { listText, sentence, verbatim } from '#shared/ops/language.ts';
 import { text } from '../language.ts';
 
 /** The risks for which `synodctl` requires --force. */

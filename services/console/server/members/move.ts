@@ -1,13 +1,13 @@
 /** Previews and makes a leadership transfer, with the same code as `synodctl leader move`. */
-import { SynodError } from '../../../../shared/base/errors.ts';
-import { diagnose } from '../../../../shared/ops/diagnosis/diagnose.ts';
-import type { Diagnosis } from '../../../../shared/ops/diagnosis/diagnose.ts';
-import { gather } from '../../../../shared/ops/gather.ts';
-import { findLatestConfiguration } from '../../../../shared/ops/latest-configuration.ts';
-import type { Member } from '../../../../shared/ops/member.ts';
-import type { Reach } from '../../../../shared/ops/reach.ts';
-import { askToLead } from '../../../../shared/ops/reach.ts';
-import { readMovableLog } from '../../../../shared/wire/codec/client.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import { diagnose } from '#shared/ops/diagnosis/diagnose.ts';
+import type { Diagnosis } from '#shared/ops/diagnosis/diagnose.ts';
+import { gather } from '#shared/ops/gather.ts';
+import { findLatestConfiguration } from '#shared/ops/latest-configuration.ts';
+import type { Member } from '#shared/ops/member.ts';
+import type { Reach } from '#shared/ops/reach.ts';
+import { askToLead } from '#shared/ops/reach.ts';
+import { readMovableLog } from '#shared/wire/codec/client.ts';
 import type { MovePreview, MoveRequest } from '../../api/members.ts';
 import type { Text, Assessment } from '../../api/protocol.ts';
 import type { ClusterPoll } from '../overview/live.ts';
@@ -15,7 +15,7 @@ import type { ConsoleContext } from '../route.ts';
 import { standingOf } from './view.ts';
 import { hasQuorum, verdict } from './quorums.ts';
 import { stateOf } from './rows.ts';
-import { shellName } from '../../../../shared/ops/text.ts';
+import { shellName } from '#shared/ops/text.ts';
 import { text } from '../language.ts';
 
 /**

@@ -2,9 +2,9 @@
  * Computes the available quorums and the survivable losses, given the unavailable acceptors. It enumerates all sets of
  * acceptors, which is cheap because there are at most 7 acceptors.
  */
-import { bitCount, membersOf } from '../../../../shared/paxos/quorum/quorum.ts';
-import type { QuorumPhase, QuorumSystem } from '../../../../shared/paxos/quorum/quorum.ts';
-import { listText } from '../../../../shared/ops/language.ts';
+import { bitCount, membersOf } from '#shared/paxos/quorum/quorum.ts';
+import type { QuorumPhase, QuorumSystem } from '#shared/paxos/quorum/quorum.ts';
+import { listText } from '#shared/ops/language.ts';
 import type { Losses, Phase, Quorums, Seat } from '../../api/members.ts';
 import type { Health, Text, Assessment } from '../../api/protocol.ts';
 import { text } from '../language.ts';

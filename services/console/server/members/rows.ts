@@ -1,12 +1,12 @@
 /** Builds the table row and the detail page of each member. */
-import { shortened } from '../../../../shared/base/errors.ts';
-import type { Member, MemberResponse } from '../../../../shared/ops/member.ts';
-import { isSame, linksTo } from '../../../../shared/ops/member.ts';
-import type { Diagnosis } from '../../../../shared/ops/diagnosis/diagnose.ts';
-import { whyNotReady } from '../../../../shared/ops/diagnosis/members.ts';
-import { ROLES } from '../../../../shared/ops/endpoints.ts';
-import { summarizeMember } from '../../../../shared/ops/member-rows.ts';
-import type { JournalStatus } from '../../../../shared/wire/gen/synod/v1/acceptor.ts';
+import { shortened } from '#shared/base/errors.ts';
+import type { Member, MemberResponse } from '#shared/ops/member.ts';
+import { isSame, linksTo } from '#shared/ops/member.ts';
+import type { Diagnosis } from '#shared/ops/diagnosis/diagnose.ts';
+import { whyNotReady } from '#shared/ops/diagnosis/members.ts';
+import { ROLES } from '#shared/ops/endpoints.ts';
+import { summarizeMember } from '#shared/ops/member-rows.ts';
+import type { JournalStatus } from '#shared/wire/gen/synod/v1/acceptor.ts';
 import type { Certificate, MemberDetail, MemberRow, QueueRow } from '../../api/members.ts';
 import type { Who } from '../../api/overview.ts';
 import type { Assessment } from '../../api/protocol.ts';

@@ -1,13 +1,13 @@
 /** Converts parts of a diagnosis to the page's types. Used for both live clusters and recordings. */
-import { RESERVED_LOG_PREFIX } from '../../../../shared/base/limits.ts';
-import { ACCESS_WORDS } from '../../../../shared/ops/diagnosis/access.ts';
-import { isAboutBackup } from '../../../../shared/ops/diagnosis/backup.ts';
-import type { Diagnosis } from '../../../../shared/ops/diagnosis/diagnose.ts';
-import type { Finding, Reason } from '../../../../shared/ops/diagnosis/findings.ts';
-import type { LinkState as Heard } from '../../../../shared/ops/diagnosis/links.ts';
-import type { LogState } from '../../../../shared/ops/diagnosis/logs.ts';
-import { render, votesText } from '../../../../shared/ops/diagnosis/render.ts';
-import type { Words } from '../../../../shared/ops/diagnosis/render.ts';
+import { RESERVED_LOG_PREFIX } from '#shared/base/limits.ts';
+import { ACCESS_WORDS } from '#shared/ops/diagnosis/access.ts';
+import { isAboutBackup } from '#shared/ops/diagnosis/backup.ts';
+import type { Diagnosis } from '#shared/ops/diagnosis/diagnose.ts';
+import type { Finding, Reason } from '#shared/ops/diagnosis/findings.ts';
+import type { LinkState as Heard } from '#shared/ops/diagnosis/links.ts';
+import type { LogState } from '#shared/ops/diagnosis/logs.ts';
+import { render, votesText } from '#shared/ops/diagnosis/render.ts';
+import type { Words } from '#shared/ops/diagnosis/render.ts';
 import {
   capitalize,
   inBoth,
@@ -18,8 +18,8 @@ import {
   ROLE_ORDER,
   sentence,
   verbatim,
-} from '../../../../shared/ops/language.ts';
-import { isSame, ofRole } from '../../../../shared/ops/member.ts';
+} from '#shared/ops/language.ts';
+import { isSame, ofRole } from '#shared/ops/member.ts';
 import { keyOf } from '../../api/overview.ts';
 import type {
   Backup,

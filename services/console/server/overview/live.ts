@@ -2,19 +2,19 @@
  * Builds the overview of a running cluster. It adds to each diagnosis what only successive polls can show, such as how
  * long a problem has lasted.
  */
-import { isProbeLog } from '../../../../shared/base/limits.ts';
-import { DEFAULT_TIMING } from '../../../../shared/base/timing.ts';
-import { diagnose } from '../../../../shared/ops/diagnosis/diagnose.ts';
-import { storeRowsOf, troubledFirst } from '../../../../shared/ops/store/rows.ts';
-import type { Diagnosis } from '../../../../shared/ops/diagnosis/diagnose.ts';
-import { isQuorumLost, LAG_MS, POLICIES } from '../../../../shared/ops/diagnosis/findings.ts';
-import type { LogHealth } from '../../../../shared/ops/diagnosis/logs.ts';
-import type { RoleName } from '../../../../shared/ops/endpoints.ts';
-import { msText, quoted } from '../../../../shared/ops/language.ts';
-import { answering, isReady, whoOf } from '../../../../shared/ops/member.ts';
-import type { Member, MemberResponse } from '../../../../shared/ops/member.ts';
-import { countText } from '../../../../shared/ops/text.ts';
-import { Leading } from '../../../../shared/wire/gen/synod/v1/proposer.ts';
+import { isProbeLog } from '#shared/base/limits.ts';
+import { DEFAULT_TIMING } from '#shared/base/timing.ts';
+import { diagnose } from '#shared/ops/diagnosis/diagnose.ts';
+import { storeRowsOf, troubledFirst } from '#shared/ops/store/rows.ts';
+import type { Diagnosis } from '#shared/ops/diagnosis/diagnose.ts';
+import { isQuorumLost, LAG_MS, POLICIES } from '#shared/ops/diagnosis/findings.ts';
+import type { LogHealth } from '#shared/ops/diagnosis/logs.ts';
+import type { RoleName } from '#shared/ops/endpoints.ts';
+import { msText, quoted } from '#shared/ops/language.ts';
+import { answering, isReady, whoOf } from '#shared/ops/member.ts';
+import type { Member, MemberResponse } from '#shared/ops/member.ts';
+import { countText } from '#shared/ops/text.ts';
+import { Leading } from '#shared/wire/gen/synod/v1/proposer.ts';
 import { keyOf } from '../../api/overview.ts';
 import type { LogLine, MemberState, Overview, Since, Trouble, Wait } from '../../api/overview.ts';
 import type { Text } from '../../api/protocol.ts';

@@ -3,11 +3,11 @@
  * request ends.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { pollMember, gather } from '../../../../shared/ops/gather.ts';
-import type { Member } from '../../../../shared/ops/gather.ts';
-import type { Reach } from '../../../../shared/ops/reach.ts';
-import { UNHEARD_MS } from '../../../../shared/ops/member.ts';
-import { DEFAULT_TIMING } from '../../../../shared/base/timing.ts';
+import { pollMember, gather } from '#shared/ops/gather.ts';
+import type { Member } from '#shared/ops/gather.ts';
+import type { Reach } from '#shared/ops/reach.ts';
+import { UNHEARD_MS } from '#shared/ops/member.ts';
+import { DEFAULT_TIMING } from '#shared/base/timing.ts';
 
 /** The maximum number of logs requested from each member, the first by name. The logs of stores are always included. */
 export const LOGS_MAX = 100;

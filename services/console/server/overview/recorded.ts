@@ -1,13 +1,13 @@
 /** Reconstructs the overview at one moment of a recording from its trace events. */
-import type { Traced } from '../../../../shared/client/trace-merge.ts';
-import { formatBallot } from '../../../../shared/paxos/ballot.ts';
-import type { Recording } from '../../../../shared/ops/trace/recording.ts';
-import { msText, quoted } from '../../../../shared/ops/language.ts';
-import { isSame } from '../../../../shared/ops/member.ts';
-import { linkFindings, exchangeMessages } from '../../../../shared/ops/diagnosis/links.ts';
-import type { LinkState } from '../../../../shared/ops/diagnosis/links.ts';
-import { isProbeLog } from '../../../../shared/base/limits.ts';
-import { DEFAULT_TIMING } from '../../../../shared/base/timing.ts';
+import type { Traced } from '#shared/client/trace-merge.ts';
+import { formatBallot } from '#shared/paxos/ballot.ts';
+import type { Recording } from '#shared/ops/trace/recording.ts';
+import { msText, quoted } from '#shared/ops/language.ts';
+import { isSame } from '#shared/ops/member.ts';
+import { linkFindings, exchangeMessages } from '#shared/ops/diagnosis/links.ts';
+import type { LinkState } from '#shared/ops/diagnosis/links.ts';
+import { isProbeLog } from '#shared/base/limits.ts';
+import { DEFAULT_TIMING } from '#shared/base/timing.ts';
 import { keyOf } from '../../api/overview.ts';
 import type { LogLine, MemberState, Overview, Quorum, Verdict, Who } from '../../api/overview.ts';
 import type { Text } from '../../api/protocol.ts';

@@ -2,17 +2,17 @@
  * Injects, lists and heals the playground's faults. Message faults go through the members' FaultService; pausing and
  * killing go through the members' parent process.
  */
-import { SynodError, messageOf } from '../../../../shared/base/errors.ts';
-import { faults } from '../../../../shared/client/faults.ts';
-import type { Fault, NewFault } from '../../../../shared/client/faults.ts';
-import type { Place } from '../../../../shared/ops/endpoints.ts';
-import { pollMember, gather } from '../../../../shared/ops/gather.ts';
-import type { Member } from '../../../../shared/ops/gather.ts';
-import type { Reach } from '../../../../shared/ops/reach.ts';
-import { nameOf } from '../../../../shared/ops/language.ts';
-import { healFaultsAt, lacksFaults, listFaultsAt } from '../../../../shared/ops/faults.ts';
-import type { ListedFaults } from '../../../../shared/ops/faults.ts';
-import { effectText } from '../../../../shared/wire/codec/fault.ts';
+import { SynodError, messageOf } from '#shared/base/errors.ts';
+import { faults } from '#shared/client/faults.ts';
+import type { Fault, NewFault } from '#shared/client/faults.ts';
+import type { Place } from '#shared/ops/endpoints.ts';
+import { pollMember, gather } from '#shared/ops/gather.ts';
+import type { Member } from '#shared/ops/gather.ts';
+import type { Reach } from '#shared/ops/reach.ts';
+import { nameOf } from '#shared/ops/language.ts';
+import { healFaultsAt, lacksFaults, listFaultsAt } from '#shared/ops/faults.ts';
+import type { ListedFaults } from '#shared/ops/faults.ts';
+import { effectText } from '#shared/wire/codec/fault.ts';
 import { keyOf } from '../../api/overview.ts';
 import type { Who } from '../../api/overview.ts';
 import { DELAY_MS, FAULT_MINUTES } from '../../api/play.ts';

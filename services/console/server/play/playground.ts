@@ -2,10 +2,10 @@
  * The playground, which all pages share: the probe, the introductory task, and the history of actions and their
  * effects.
  */
-import { SynodError, messageOf } from '../../../../shared/base/errors.ts';
-import { DEFAULT_TIMING } from '../../../../shared/base/timing.ts';
-import { withPresentAcceptors } from '../../../../shared/ops/gather.ts';
-import { nameOf, verbatim } from '../../../../shared/ops/language.ts';
+import { SynodError, messageOf } from '#shared/base/errors.ts';
+import { DEFAULT_TIMING } from '#shared/base/timing.ts';
+import { withPresentAcceptors } from '#shared/ops/gather.ts';
+import { nameOf, verbatim } from '#shared/ops/language.ts';
 import type { Who } from '../../api/overview.ts';
 import { SAMPLES_MAX } from '../../api/play.ts';
 import type { ProbeSample, FaultSpec, Playground, TaskStep, TourName } from '../../api/play.ts';
@@ -19,7 +19,7 @@ import { probe } from './probe.ts';
 import { hintOf, outcomeOf, toTaskCluster, stepAfter } from './task.ts';
 import type { TaskCluster } from './task.ts';
 import { healedText, parseFaultId, faultText } from './words.ts';
-import { memo } from '../../../../shared/process/memo.ts';
+import { memo } from '#shared/process/memo.ts';
 import { text } from '../language.ts';
 
 const STORY_MAX = 30;

@@ -2,16 +2,16 @@
  * The playground's probe. It proposes values one at a time, about one per second, and reports the current value's state
  * every second.
  */
-import { messageOf } from '../../../../shared/base/errors.ts';
-import { connect } from '../../../../shared/client/index.ts';
-import type { Progress, SynodClient } from '../../../../shared/client/index.ts';
-import { sleep } from '../../../../shared/base/retry.ts';
-import { DEFAULT_TIMING } from '../../../../shared/base/timing.ts';
-import { mergeTraces } from '../../../../shared/client/trace.ts';
-import { decodeJson, encodeJson } from '../../../../shared/machine/json.ts';
-import type { RetentionCommand, RetentionResult } from '../../../../shared/machine/retention.ts';
-import { realClock } from '../../../../shared/process/clock.ts';
-import type { Reach } from '../../../../shared/ops/reach.ts';
+import { messageOf } from '#shared/base/errors.ts';
+import { connect } from '#shared/client/index.ts';
+import type { Progress, SynodClient } from '#shared/client/index.ts';
+import { sleep } from '#shared/base/retry.ts';
+import { DEFAULT_TIMING } from '#shared/base/timing.ts';
+import { mergeTraces } from '#shared/client/trace.ts';
+import { decodeJson, encodeJson } from '#shared/machine/json.ts';
+import type { RetentionCommand, RetentionResult } from '#shared/machine/retention.ts';
+import { realClock } from '#shared/process/clock.ts';
+import type { Reach } from '#shared/ops/reach.ts';
 import { FAULT_MINUTES, PROBE_LOG, PROBE_SLOTS } from '../../api/play.ts';
 import type { ProbeSample } from '../../api/play.ts';
 

@@ -6,8 +6,8 @@ import type { Overview } from '../../api/overview.ts';
 import { PROBE_LOG } from '../../api/play.ts';
 import type { ProbeSample, FaultLine, Playground, TaskStep } from '../../api/play.ts';
 import type { Text, Assessment } from '../../api/protocol.ts';
-import { listText, verbatim } from '../../../../shared/ops/language.ts';
-import { votesText } from '../../../../shared/ops/diagnosis/render.ts';
+import { listText, verbatim } from '#shared/ops/language.ts';
+import { votesText } from '#shared/ops/diagnosis/render.ts';
 import { hasFault } from './faults.ts';
 import { text } from '../language.ts';
 

@@ -1,12 +1,12 @@
 /** A guided tour: one demonstration of `synodctl demo`, played scene by scene for the page. */
-import { messageOf } from '../../../../shared/base/errors.ts';
-import { playDemo } from '../../../../shared/ops/demo/demos.ts';
-import type { Demo } from '../../../../shared/ops/demo/demos.ts';
-import type { Stage } from '../../../../shared/ops/demo/stage.ts';
-import type { Narrator } from '../../../../shared/ops/demo/narrator.ts';
-import type { Reach } from '../../../../shared/ops/reach.ts';
-import { nameOf } from '../../../../shared/ops/language.ts';
-import type { Step } from '../../../../shared/ops/trace/rows.ts';
+import { messageOf } from '#shared/base/errors.ts';
+import { playDemo } from '#shared/ops/demo/demos.ts';
+import type { Demo } from '#shared/ops/demo/demos.ts';
+import type { Stage } from '#shared/ops/demo/stage.ts';
+import type { Narrator } from '#shared/ops/demo/narrator.ts';
+import type { Reach } from '#shared/ops/reach.ts';
+import { nameOf } from '#shared/ops/language.ts';
+import type { Step } from '#shared/ops/trace/rows.ts';
 import { keyOf } from '../../api/overview.ts';
 import type { Who } from '../../api/overview.ts';
 import { FAULT_MINUTES } from '../../api/play.ts';

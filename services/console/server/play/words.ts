@@ -7,7 +7,7 @@ import type { Who } from '../../api/overview.ts';
 import { DELAY_MS, LINK_FAULTS, MEMBER_FAULTS } from '../../api/play.ts';
 import type { FaultLine, FaultSpec } from '../../api/play.ts';
 import type { Role, Text } from '../../api/protocol.ts';
-import { nameOf } from '../../../../shared/ops/language.ts';
+import { nameOf } from '#shared/ops/language.ts';
 import { text } from '../language.ts';
 
 /** Formats a fault's id, such as `console.isolate.acceptor-2` or `console.cut.proposer-1.acceptor-2`. */

@@ -1,10 +1,10 @@
 /** Builds one page of the filtered proposal list, and the detail page of a single proposal. */
-import { DEFAULT_TIMING } from '../../../../shared/base/timing.ts';
-import { isStoreLog } from '../../../../shared/machine/stores.ts';
-import { paragraph, sentence } from '../../../../shared/ops/language.ts';
+import { DEFAULT_TIMING } from '#shared/base/timing.ts';
+import { isStoreLog } from '#shared/machine/stores.ts';
+import { paragraph, sentence } from '#shared/ops/language.ts';
 import type { Filter, Gap, Listing, Notice, Proposal, Row, Which } from '../../api/proposals.ts';
 import type { Text } from '../../api/protocol.ts';
-import { CHANGES_MAX } from '../../../../shared/kv/changes-limits.ts';
+import { CHANGES_MAX } from '#shared/kv/changes-limits.ts';
 import type { Names } from './names.ts';
 import { searchFor } from './search.ts';
 import { inOrder, isOf, isPartial, proposalOf, rowOf } from './shown.ts';

@@ -1,15 +1,15 @@
 /** Fetches the members' recent steps. One poll serves all pages, and none runs while no page is open. */
-import { DEFAULT_TIMING } from '../../../../shared/base/timing.ts';
-import { clientHeader } from '../../../../shared/client/client.ts';
-import type { Place } from '../../../../shared/ops/endpoints.ts';
-import { withPresentAcceptors } from '../../../../shared/ops/gather.ts';
-import { nameOf } from '../../../../shared/ops/language.ts';
-import { ask } from '../../../../shared/ops/reach.ts';
-import type { Reach } from '../../../../shared/ops/reach.ts';
-import { memo } from '../../../../shared/process/memo.ts';
-import { readTraceStep } from '../../../../shared/wire/codec/trace.ts';
-import { TraceServiceService } from '../../../../shared/wire/gen/synod/v1/trace_service.ts';
-import type { TraceServiceRecentResponse, TraceStep } from '../../../../shared/wire/gen/synod/v1/trace_service.ts';
+import { DEFAULT_TIMING } from '#shared/base/timing.ts';
+import { clientHeader } from '#shared/client/client.ts';
+import type { Place } from '#shared/ops/endpoints.ts';
+import { withPresentAcceptors } from '#shared/ops/gather.ts';
+import { nameOf } from '#shared/ops/language.ts';
+import { ask } from '#shared/ops/reach.ts';
+import type { Reach } from '#shared/ops/reach.ts';
+import { memo } from '#shared/process/memo.ts';
+import { readTraceStep } from '#shared/wire/codec/trace.ts';
+import { TraceServiceService } from '#shared/wire/gen/synod/v1/trace_service.ts';
+import type { TraceServiceRecentResponse, TraceStep } from '#shared/wire/gen/synod/v1/trace_service.ts';
 import type { ConsoleContext } from '../route.ts';
 import type { SourceSnapshot, Source, StepReporter } from './source.ts';
 import { join } from './stories.ts';

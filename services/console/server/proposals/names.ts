@@ -2,23 +2,23 @@
  * Looks up what the displayed proposals contain. For a store's log, the store returns the changed keys that the page's
  * user may read. For any other log, a learner returns the value. Each feed has its own instance.
  */
-import { CHANGES_MAX } from '../../../../shared/kv/changes-limits.ts';
-import { BoundedMap } from '../../../../shared/base/bounded-map.ts';
-import { SynodError, messageOf } from '../../../../shared/base/errors.ts';
-import { DEFAULT_TIMING } from '../../../../shared/base/timing.ts';
-import { clientHeader } from '../../../../shared/client/client.ts';
-import { connect } from '../../../../shared/client/index.ts';
-import type { SynodClient } from '../../../../shared/client/index.ts';
-import type { EntryKind } from '../../../../shared/client/types.ts';
-import { formatProposalId, parseProposalId } from '../../../../shared/client/proposal-id.ts';
-import { DEFAULT_STORE, STORE_LOG_PREFIX, isStoreLog } from '../../../../shared/machine/stores.ts';
-import type { StoreEntry } from '../../../../shared/machine/stores.ts';
-import { quoted } from '../../../../shared/ops/language.ts';
-import { ask, untilInterrupted } from '../../../../shared/ops/reach.ts';
-import { listStores } from '../../../../shared/ops/store/served.ts';
-import { ChangesServiceService } from '../../../../shared/wire/gen-store/synod/store/v1/changes.ts';
-import type { ChangesResponse } from '../../../../shared/wire/gen-store/synod/store/v1/changes.ts';
-import { HistoryRequest, ProposerServiceService } from '../../../../shared/wire/gen/synod/v1/proposer_service.ts';
+import { CHANGES_MAX } from '#shared/kv/changes-limits.ts';
+import { BoundedMap } from '#shared/base/bounded-map.ts';
+import { SynodError, messageOf } from '#shared/base/errors.ts';
+import { DEFAULT_TIMING } from '#shared/base/timing.ts';
+import { clientHeader } from '#shared/client/client.ts';
+import { connect } from '#shared/client/index.ts';
+import type { SynodClient } from '#shared/client/index.ts';
+import type { EntryKind } from '#shared/client/types.ts';
+import { formatProposalId, parseProposalId } from '#shared/client/proposal-id.ts';
+import { DEFAULT_STORE, STORE_LOG_PREFIX, isStoreLog } from '#shared/machine/stores.ts';
+import type { StoreEntry } from '#shared/machine/stores.ts';
+import { quoted } from '#shared/ops/language.ts';
+import { ask, untilInterrupted } from '#shared/ops/reach.ts';
+import { listStores } from '#shared/ops/store/served.ts';
+import { ChangesServiceService } from '#shared/wire/gen-store/synod/store/v1/changes.ts';
+import type { ChangesResponse } from '#shared/wire/gen-store/synod/store/v1/changes.ts';
+import { HistoryRequest, ProposerServiceService } from '#shared/wire/gen/synod/v1/proposer_service.ts';
 import type { Row } from '../../api/proposals.ts';
 import type { StoreUser, Text, Assessment } from '../../api/protocol.ts';
 import type { ConsoleContext } from '../route.ts';

@@ -1,12 +1,12 @@
 /** Converts the trace events of a recording into steps, as live members would report them. */
-import { formatProposalId } from '../../../../shared/client/proposal-id.ts';
-import { TraceMerger, memberShort } from '../../../../shared/client/trace.ts';
-import type { Traced } from '../../../../shared/client/trace.ts';
-import { isStoreLog } from '../../../../shared/machine/stores.ts';
-import { verbatim } from '../../../../shared/ops/language.ts';
-import type { Recording } from '../../../../shared/ops/trace/recording.ts';
-import { formatBallot } from '../../../../shared/paxos/ballot.ts';
-import { isUsersLog } from '../../../../shared/trace/recent.ts';
+import { formatProposalId } from '#shared/client/proposal-id.ts';
+import { TraceMerger, memberShort } from '#shared/client/trace.ts';
+import type { Traced } from '#shared/client/trace.ts';
+import { isStoreLog } from '#shared/machine/stores.ts';
+import { verbatim } from '#shared/ops/language.ts';
+import type { Recording } from '#shared/ops/trace/recording.ts';
+import { formatBallot } from '#shared/paxos/ballot.ts';
+import { isUsersLog } from '#shared/trace/recent.ts';
 import type { Text } from '../../api/protocol.ts';
 import type { Source } from './source.ts';
 import { join } from './stories.ts';

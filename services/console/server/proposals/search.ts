@@ -1,6 +1,6 @@
 /** Searches proposals by part of a key or log name, by revision, by slot, or by proposal id. */
-import { formatProposalId } from '../../../../shared/client/proposal-id.ts';
-import { isStoreLog } from '../../../../shared/machine/stores.ts';
+import { formatProposalId } from '#shared/client/proposal-id.ts';
+import { isStoreLog } from '#shared/machine/stores.ts';
 import type { Focus, Names } from './names.ts';
 import { hasRevision, hasSlot } from './stories.ts';
 import type { Story } from './stories.ts';

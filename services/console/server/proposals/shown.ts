@@ -2,15 +2,15 @@
  * Converts a story to what the page shows: its row in the list, its summary sentence, and the lanes and steps of its
  * diagram.
  */
-import { formatProposalId } from '../../../../shared/client/proposal-id.ts';
-import { memberShort } from '../../../../shared/client/trace.ts';
-import type { TraceMember } from '../../../../shared/client/trace.ts';
-import { isStoreLog } from '../../../../shared/machine/stores.ts';
-import { joinTexts, msText, nameOf, ROLE_ORDER, sentence, verbatim } from '../../../../shared/ops/language.ts';
-import { ageText, countText } from '../../../../shared/ops/text.ts';
-import { describeStep, stepName } from '../../../../shared/ops/trace/words.ts';
-import type { StepKind } from '../../../../shared/ops/trace/words.ts';
-import { formatBallot, sameBallot } from '../../../../shared/paxos/ballot.ts';
+import { formatProposalId } from '#shared/client/proposal-id.ts';
+import { memberShort } from '#shared/client/trace.ts';
+import type { TraceMember } from '#shared/client/trace.ts';
+import { isStoreLog } from '#shared/machine/stores.ts';
+import { joinTexts, msText, nameOf, ROLE_ORDER, sentence, verbatim } from '#shared/ops/language.ts';
+import { ageText, countText } from '#shared/ops/text.ts';
+import { describeStep, stepName } from '#shared/ops/trace/words.ts';
+import type { StepKind } from '#shared/ops/trace/words.ts';
+import { formatBallot, sameBallot } from '#shared/paxos/ballot.ts';
 import type { Lane, Outcome, Proposal, Row, Step } from '../../api/proposals.ts';
 import type { Text } from '../../api/protocol.ts';
 import type { Named } from './names.ts';

@@ -1,5 +1,5 @@
 /** The interface to a source of proposal steps: a running cluster or a recording. */
-import type { TraceMember } from '../../../../shared/client/trace.ts';
+import type { TraceMember } from '#shared/client/trace.ts';
 import type { Listing, Notice } from '../../api/proposals.ts';
 import type { Past, ReportedStep } from './stories.ts';
 

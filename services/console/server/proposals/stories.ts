@@ -2,12 +2,12 @@
  * Groups the members' steps into stories, one for each proposal or batch. Steps are matched by log and slot, and those
  * of phase 1 by ballot. The order in which they arrive does not matter.
  */
-import { partitionPoint } from '../../../../shared/base/search.ts';
-import { memberShort } from '../../../../shared/client/trace.ts';
-import type { Traced } from '../../../../shared/client/trace.ts';
-import { isStoreLog } from '../../../../shared/machine/stores.ts';
-import { formatBallot, sameBallot } from '../../../../shared/paxos/ballot.ts';
-import type { TraceStep } from '../../../../shared/wire/codec/trace.ts';
+import { partitionPoint } from '#shared/base/search.ts';
+import { memberShort } from '#shared/client/trace.ts';
+import type { Traced } from '#shared/client/trace.ts';
+import { isStoreLog } from '#shared/machine/stores.ts';
+import { formatBallot, sameBallot } from '#shared/paxos/ballot.ts';
+import type { TraceStep } from '#shared/wire/codec/trace.ts';
 import type { Outcome } from '../../api/proposals.ts';
 
 /**

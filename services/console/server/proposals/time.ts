@@ -1,5 +1,5 @@
 /** Works out where a proposal's time was spent. Every duration used here was measured on a single member's clock. */
-import { msText } from '../../../../shared/ops/language.ts';
+import { msText } from '#shared/ops/language.ts';
 import type { Text } from '../../api/protocol.ts';
 import { startOf } from './stories.ts';
 import type { ReportedStep, Story } from './stories.ts';

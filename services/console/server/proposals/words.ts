@@ -1,9 +1,9 @@
 /** Describes members, logs and events for the sentences of the Proposals view. */
-import type { Traced, TraceMember } from '../../../../shared/client/trace.ts';
-import { DEFAULT_STORE, STORE_LOG_PREFIX, isStoreLog } from '../../../../shared/machine/stores.ts';
-import { showName } from '../../../../shared/ops/text.ts';
-import { describeStep } from '../../../../shared/ops/trace/words.ts';
-import { roleName, sentence, verbatim } from '../../../../shared/ops/language.ts';
+import type { Traced, TraceMember } from '#shared/client/trace.ts';
+import { DEFAULT_STORE, STORE_LOG_PREFIX, isStoreLog } from '#shared/machine/stores.ts';
+import { showName } from '#shared/ops/text.ts';
+import { describeStep } from '#shared/ops/trace/words.ts';
+import { roleName, sentence, verbatim } from '#shared/ops/language.ts';
 import { unescapeKey } from '../../api/characters.ts';
 import type { Notice } from '../../api/proposals.ts';
 import type { Health, Role, Text } from '../../api/protocol.ts';

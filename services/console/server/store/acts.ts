@@ -2,12 +2,12 @@
  * Writes to a store. Each write is sent only once, and changes a key only if it is still at the revision that the user
  * saw.
  */
-import { SynodError } from '../../../../shared/base/errors.ts';
-import type { StoreClient } from '../../../../shared/client/store/client.ts';
-import { toCompare, foundBy, toRequestOp, toRangeOp } from '../../../../shared/client/store/requests.ts';
-import { readLease } from '../../../../shared/ops/values.ts';
-import { KVService, LeaseService, PutRequest } from '../../../../shared/wire/gen-store/etcd/rpc.ts';
-import type { RequestOp } from '../../../../shared/wire/gen-store/etcd/rpc.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import type { StoreClient } from '#shared/client/store/client.ts';
+import { toCompare, foundBy, toRequestOp, toRangeOp } from '#shared/client/store/requests.ts';
+import { readLease } from '#shared/ops/values.ts';
+import { KVService, LeaseService, PutRequest } from '#shared/wire/gen-store/etcd/rpc.ts';
+import type { RequestOp } from '#shared/wire/gen-store/etcd/rpc.ts';
 import type { Draft, ConditionalWrite, Written } from '../../api/store.ts';
 import { keyBytes } from './bytes.ts';
 import { keyAt } from './key.ts';

@@ -1,12 +1,12 @@
 /** The feed of the latest changes to keys with a given prefix. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { CompactedError } from '../../../../shared/client/errors.ts';
-import { spanOf } from '../../../../shared/client/store/keys.ts';
-import type { Span } from '../../../../shared/client/store/keys.ts';
-import { follow } from '../../../../shared/client/store/watching.ts';
-import { linkedTo } from '../../../../shared/client/streams.ts';
-import { Event_EventType as Type } from '../../../../shared/wire/gen-store/etcd/kv.ts';
-import type { Event } from '../../../../shared/wire/gen-store/etcd/kv.ts';
+import { CompactedError } from '#shared/client/errors.ts';
+import { spanOf } from '#shared/client/store/keys.ts';
+import type { Span } from '#shared/client/store/keys.ts';
+import { follow } from '#shared/client/store/watching.ts';
+import { linkedTo } from '#shared/client/streams.ts';
+import { Event_EventType as Type } from '#shared/wire/gen-store/etcd/kv.ts';
+import type { Event } from '#shared/wire/gen-store/etcd/kv.ts';
 import type { Changes, KeyChange } from '../../api/store.ts';
 import { PREVIEW_BYTES, keyBytes, keyText, previewOf } from './bytes.ts';
 import { POLL_MS, live, revisionAt } from './live.ts';

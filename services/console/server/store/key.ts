@@ -1,18 +1,18 @@
 /** The feed of one key: its current value, earlier values and history. */
-import { SynodError } from '../../../../shared/base/errors.ts';
-import type { StoreClient } from '../../../../shared/client/store/client.ts';
-import { read } from '../../../../shared/client/store/store.ts';
-import type { CallOptions } from '../../../../shared/client/types.ts';
-import { findAuthor } from '../../../../shared/ops/store/changes.ts';
-import type { KeyValue } from '../../../../shared/wire/gen-store/etcd/kv.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import type { StoreClient } from '#shared/client/store/client.ts';
+import { read } from '#shared/client/store/store.ts';
+import type { CallOptions } from '#shared/client/types.ts';
+import { findAuthor } from '#shared/ops/store/changes.ts';
+import type { KeyValue } from '#shared/wire/gen-store/etcd/kv.ts';
 import type { Form, KeyFacts, KeyRequest, Version } from '../../api/store.ts';
 import { keyBytes } from './bytes.ts';
-import { findDeletions, pageKeyHistory } from '../../../../shared/ops/store/history.ts';
-import type { Missing, Past } from '../../../../shared/ops/store/history.ts';
+import { findDeletions, pageKeyHistory } from '#shared/ops/store/history.ts';
+import type { Missing, Past } from '#shared/ops/store/history.ts';
 import { live } from './live.ts';
 import { formatVersion } from './value.ts';
-import { Scheduler } from '../../../../shared/base/scheduler.ts';
-import type { Steps } from '../../../../shared/base/scheduler.ts';
+import { Scheduler } from '#shared/base/scheduler.ts';
+import type { Steps } from '#shared/base/scheduler.ts';
 
 /**
  * Parsing a large value is slow, and many feeds may receive one in the same tick. All feeds share this scheduler, so

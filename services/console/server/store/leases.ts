@@ -2,15 +2,15 @@
  * The feeds of leases, and of the lock and election queues built on them. etcd's API cannot page through the keys of a
  * lease.
  */
-import { hasReason } from '../../../../shared/base/errors.ts';
-import type { StoreClient } from '../../../../shared/client/store/client.ts';
-import { ALL_KEYS, isTooLarge, readPages } from '../../../../shared/client/store/keys.ts';
-import { firstOf, lineOf } from '../../../../shared/client/store/lock-queue.ts';
-import { read } from '../../../../shared/client/store/store.ts';
-import { leaseText, readLease } from '../../../../shared/ops/values.ts';
-import type { KeyValue } from '../../../../shared/wire/gen-store/etcd/kv.ts';
-import { LeaseService } from '../../../../shared/wire/gen-store/etcd/rpc.ts';
-import type { LeaseTimeToLiveResponse, RangeResponse } from '../../../../shared/wire/gen-store/etcd/rpc.ts';
+import { hasReason } from '#shared/base/errors.ts';
+import type { StoreClient } from '#shared/client/store/client.ts';
+import { ALL_KEYS, isTooLarge, readPages } from '#shared/client/store/keys.ts';
+import { firstOf, lineOf } from '#shared/client/store/lock-queue.ts';
+import { read } from '#shared/client/store/store.ts';
+import { leaseText, readLease } from '#shared/ops/values.ts';
+import type { KeyValue } from '#shared/wire/gen-store/etcd/kv.ts';
+import { LeaseService } from '#shared/wire/gen-store/etcd/rpc.ts';
+import type { LeaseTimeToLiveResponse, RangeResponse } from '#shared/wire/gen-store/etcd/rpc.ts';
 import type { InStore, Leases, LockQueue, LockQueues, Unlisted } from '../../api/store.ts';
 import { keyBytes, keyText, previewOf } from './bytes.ts';
 import { live } from './live.ts';

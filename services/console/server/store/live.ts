@@ -1,9 +1,9 @@
 /** The polling loop that keeps the feeds of the Store view up to date. */
 import { hash } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { spanOf } from '../../../../shared/client/store/keys.ts';
-import { read } from '../../../../shared/client/store/store.ts';
-import { DEFAULT_TIMING } from '../../../../shared/base/timing.ts';
+import { spanOf } from '#shared/client/store/keys.ts';
+import { read } from '#shared/client/store/store.ts';
+import { DEFAULT_TIMING } from '#shared/base/timing.ts';
 import { readableParts } from './reader.ts';
 import type { Reader } from './reader.ts';
 

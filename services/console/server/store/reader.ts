@@ -2,15 +2,15 @@
  * Determines which key ranges a feed's user may read. The store refuses a whole range if any part is forbidden, so
  * feeds request only the readable parts.
  */
-import type { StoreClient } from '../../../../shared/client/store/client.ts';
-import { ALL_KEYS } from '../../../../shared/client/store/keys.ts';
-import type { Span } from '../../../../shared/client/store/keys.ts';
-import { boundsOf, overlap } from '../../../../shared/kv/bounds.ts';
-import type { Bounds } from '../../../../shared/kv/bounds.ts';
-import { merged } from '../../../../shared/kv/spans.ts';
-import { ROOT } from '../../../../shared/kv/users.ts';
-import { Permission_Type } from '../../../../shared/wire/gen-store/etcd/auth.ts';
-import { AuthService } from '../../../../shared/wire/gen-store/etcd/rpc.ts';
+import type { StoreClient } from '#shared/client/store/client.ts';
+import { ALL_KEYS } from '#shared/client/store/keys.ts';
+import type { Span } from '#shared/client/store/keys.ts';
+import { boundsOf, overlap } from '#shared/kv/bounds.ts';
+import type { Bounds } from '#shared/kv/bounds.ts';
+import { merged } from '#shared/kv/spans.ts';
+import { ROOT } from '#shared/kv/users.ts';
+import { Permission_Type } from '#shared/wire/gen-store/etcd/auth.ts';
+import { AuthService } from '#shared/wire/gen-store/etcd/rpc.ts';
 import type { OpenStore } from './stores.ts';
 
 export interface Reader extends Pick<OpenStore, 'client' | 'user'> {

@@ -2,9 +2,9 @@
  * Lets feeds that open at about the same time share a store client. With TLS, one handshake per feed would leave the
  * console no time for anything else.
  */
-import { realClock } from '../../../../shared/process/clock.ts';
-import type { Clock } from '../../../../shared/base/clock.ts';
-import { DEFAULT_TIMING } from '../../../../shared/base/timing.ts';
+import { realClock } from '#shared/process/clock.ts';
+import type { Clock } from '#shared/base/clock.ts';
+import { DEFAULT_TIMING } from '#shared/base/timing.ts';
 
 /**
  * How long an opened client is offered to new feeds. It is short, because a deleted store's port can be reused by a new

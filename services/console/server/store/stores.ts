@@ -1,17 +1,17 @@
 /** Finds the cluster's stores, by the same rules as synodctl, and opens clients for them. */
-import { SynodError } from '../../../../shared/base/errors.ts';
-import { connect } from '../../../../shared/client/index.ts';
-import { storeUrlAt } from '../../../../shared/client/addresses.ts';
-import { findTlsFiles, parseStore } from '../../../../shared/client/locate.ts';
-import type { StoreAddresses } from '../../../../shared/client/locate.ts';
-import { listens } from '../../../../shared/rpc/listens.ts';
-import { StoreClient } from '../../../../shared/client/store/client.ts';
-import { DEFAULT_STORE } from '../../../../shared/machine/stores.ts';
-import { findStore, parseUser } from '../../../../shared/ops/store/place.ts';
-import { askLearners, listStores, placesOf } from '../../../../shared/ops/store/served.ts';
-import type { Learner, Listed } from '../../../../shared/ops/store/served.ts';
-import { UsageError } from '../../../../shared/base/usage.ts';
-import { AuthService } from '../../../../shared/wire/gen-store/etcd/rpc.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import { connect } from '#shared/client/index.ts';
+import { storeUrlAt } from '#shared/client/addresses.ts';
+import { findTlsFiles, parseStore } from '#shared/client/locate.ts';
+import type { StoreAddresses } from '#shared/client/locate.ts';
+import { listens } from '#shared/rpc/listens.ts';
+import { StoreClient } from '#shared/client/store/client.ts';
+import { DEFAULT_STORE } from '#shared/machine/stores.ts';
+import { findStore, parseUser } from '#shared/ops/store/place.ts';
+import { askLearners, listStores, placesOf } from '#shared/ops/store/served.ts';
+import type { Learner, Listed } from '#shared/ops/store/served.ts';
+import { UsageError } from '#shared/base/usage.ts';
+import { AuthService } from '#shared/wire/gen-store/etcd/rpc.ts';
 import type { StoreUser } from '../../api/protocol.ts';
 import type { ConsoleContext } from '../route.ts';
 

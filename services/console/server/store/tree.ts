@@ -1,10 +1,10 @@
 /** Lists keys as a tree of folders, and searches key names. */
-import { after } from '../../../../shared/base/bytes.ts';
-import type { StoreClient } from '../../../../shared/client/store/client.ts';
-import { isTooLarge, spanOf } from '../../../../shared/client/store/keys.ts';
-import { read } from '../../../../shared/client/store/store.ts';
-import type { KeyValue } from '../../../../shared/wire/gen-store/etcd/kv.ts';
-import type { RangeResponse } from '../../../../shared/wire/gen-store/etcd/rpc.ts';
+import { after } from '#shared/base/bytes.ts';
+import type { StoreClient } from '#shared/client/store/client.ts';
+import { isTooLarge, spanOf } from '#shared/client/store/keys.ts';
+import { read } from '#shared/client/store/store.ts';
+import type { KeyValue } from '#shared/wire/gen-store/etcd/kv.ts';
+import type { RangeResponse } from '#shared/wire/gen-store/etcd/rpc.ts';
 import type { KeyQuery, KeyPage, KeyRow, Search } from '../../api/store.ts';
 import { bufferOf, keyBytes, keyText } from './bytes.ts';
 import { live, revisionAt } from './live.ts';

@@ -1,9 +1,9 @@
 /** Formats a value for display (as a Kubernetes object, JSON, text or hex), and for editing. */
 import { isUtf8 } from 'node:buffer';
 import { createHash } from 'node:crypto';
-import { SynodError } from '../../../../shared/base/errors.ts';
-import { leaseText } from '../../../../shared/ops/values.ts';
-import type { KeyValue } from '../../../../shared/wire/gen-store/etcd/kv.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import { leaseText } from '#shared/ops/values.ts';
+import type { KeyValue } from '#shared/wire/gen-store/etcd/kv.ts';
 import { isCrlf } from '../../api/characters.ts';
 import { DRAFT_MAX } from '../../api/store.ts';
 import type { Draft, Field, Form, Version } from '../../api/store.ts';

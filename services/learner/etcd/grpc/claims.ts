@@ -1,7 +1,7 @@
 /** The URLs at which another learner serves a store, according to its entry in that store's member list. */
-import { DEFAULT_STORE } from '../../../../shared/machine/stores.ts';
-import type { StoreEntry } from '../../../../shared/machine/stores.ts';
-import { urlAbove } from '../../../../shared/process/config/values.ts';
+import { DEFAULT_STORE } from '#shared/machine/stores.ts';
+import type { StoreEntry } from '#shared/machine/stores.ts';
+import { urlAbove } from '#shared/process/config/values.ts';
 
 export interface Claim {
   readonly entry: StoreEntry;

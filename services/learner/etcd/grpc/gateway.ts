@@ -2,18 +2,18 @@
  * The plain HTTP side of a store's port: etcd's JSON gateway, and endpoints such as `/health`. A JSON call goes through
  * the same handlers as a gRPC call, so it has the same permissions and limits.
  */
-import { messageOf, SynodError } from '../../../../shared/base/errors.ts';
-import { marksIn } from '../../../../shared/base/json-marks.ts';
-import type { Scheduler, Steps } from '../../../../shared/base/scheduler.ts';
-import { clientOf } from '../../../../shared/base/tenant-queue.ts';
-import { sourceOf } from '../../../../shared/rpc/guard.ts';
-import type { Caller } from '../../../../shared/wire/codec/header.ts';
-import { MaintenanceService } from '../../../../shared/wire/gen-store/etcd/rpc.ts';
-import type { CallHead } from '../../../../shared/rpc/guard.ts';
-import { codeNumber } from '../../../../shared/wire/status.ts';
-import { Refusal } from '../../../../shared/kv/errors.ts';
-import type { Route } from '../../../../shared/rpc/server/call.ts';
-import type { Exchange, Handler, Page } from '../../../../shared/rpc/exchange.ts';
+import { messageOf, SynodError } from '#shared/base/errors.ts';
+import { marksIn } from '#shared/base/json-marks.ts';
+import type { Scheduler, Steps } from '#shared/base/scheduler.ts';
+import { clientOf } from '#shared/base/tenant-queue.ts';
+import { sourceOf } from '#shared/rpc/guard.ts';
+import type { Caller } from '#shared/wire/codec/header.ts';
+import { MaintenanceService } from '#shared/wire/gen-store/etcd/rpc.ts';
+import type { CallHead } from '#shared/rpc/guard.ts';
+import { codeNumber } from '#shared/wire/status.ts';
+import { Refusal } from '#shared/kv/errors.ts';
+import type { Route } from '#shared/rpc/server/call.ts';
+import type { Exchange, Handler, Page } from '#shared/rpc/exchange.ts';
 import { HttpCall, refusal } from './http-call.ts';
 import { METHODS } from './json-methods.ts';
 import type { JsonMethod } from './json-methods.ts';

@@ -1,13 +1,13 @@
 /** Adapts a JSON request over HTTP to the call interface that the gRPC handlers use. */
-import type { Permit } from '../../../../shared/base/budget.ts';
-import { messageOf } from '../../../../shared/base/errors.ts';
-import { TIMER_MS_MAX } from '../../../../shared/process/clock.ts';
-import type { Exchange, Page } from '../../../../shared/rpc/exchange.ts';
-import type { Route, ServedCall } from '../../../../shared/rpc/server/call.ts';
-import { Field, RequestHeaders } from '../../../../shared/rpc/server/headers.ts';
-import { SERVER_LIMITS } from '../../../../shared/rpc/server/limits.ts';
-import type { CallStatus } from '../../../../shared/rpc/server/response-headers.ts';
-import { codeNumber } from '../../../../shared/wire/status.ts';
+import type { Permit } from '#shared/base/budget.ts';
+import { messageOf } from '#shared/base/errors.ts';
+import { TIMER_MS_MAX } from '#shared/process/clock.ts';
+import type { Exchange, Page } from '#shared/rpc/exchange.ts';
+import type { Route, ServedCall } from '#shared/rpc/server/call.ts';
+import { Field, RequestHeaders } from '#shared/rpc/server/headers.ts';
+import { SERVER_LIMITS } from '#shared/rpc/server/limits.ts';
+import type { CallStatus } from '#shared/rpc/server/response-headers.ts';
+import { codeNumber } from '#shared/wire/status.ts';
 import type { JsonMethod } from './json-methods.ts';
 
 /** The HTTP status for each gRPC code, as in etcd's gateway. All other codes give 500. */

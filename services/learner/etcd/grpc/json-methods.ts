@@ -2,10 +2,10 @@
 import { createFileRegistry, fromBinary } from '@bufbuild/protobuf';
 import type { JsonValue } from '@bufbuild/protobuf';
 import { FileDescriptorSetSchema } from '@bufbuild/protobuf/wkt';
-import { DESCRIPTORS } from '../../../../shared/wire/gen-store/etcd/descriptors.ts';
-import * as election from '../../../../shared/wire/gen-store/etcd/election.ts';
-import * as lock from '../../../../shared/wire/gen-store/etcd/lock.ts';
-import * as rpc from '../../../../shared/wire/gen-store/etcd/rpc.ts';
+import { DESCRIPTORS } from '#shared/wire/gen-store/etcd/descriptors.ts';
+import * as election from '#shared/wire/gen-store/etcd/election.ts';
+import * as lock from '#shared/wire/gen-store/etcd/lock.ts';
+import * as rpc from '#shared/wire/gen-store/etcd/rpc.ts';
 import { encodeAsJson } from './json-answer.ts';
 import { encodeJsonRequest } from './json-request.ts';
 

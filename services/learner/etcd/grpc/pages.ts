@@ -1,6 +1,6 @@
 /** etcd's HTTP endpoints for monitoring: `/version`, `/metrics`, `/health`, `/livez` and `/readyz`. */
-import { messageOf } from '../../../../shared/base/errors.ts';
-import type { Page } from '../../../../shared/rpc/exchange.ts';
+import { messageOf } from '#shared/base/errors.ts';
+import type { Page } from '#shared/rpc/exchange.ts';
 import type { Pages } from './gateway.ts';
 import { ETCD_VERSION } from '../maintenance.ts';
 import type { StoreNode } from '../node.ts';

@@ -3,8 +3,8 @@
  * provided. The metrics of the write-ahead log and of peers are not, because the acceptors keep the journal and have
  * their own metrics.
  */
-import { LATENCY_BUCKETS } from '../../../../shared/process/telemetry/metrics.ts';
-import type { CallCounts, MethodCounts, MethodKind } from '../../../../shared/rpc/call-counts.ts';
+import { LATENCY_BUCKETS } from '#shared/process/telemetry/metrics.ts';
+import type { CallCounts, MethodCounts, MethodKind } from '#shared/rpc/call-counts.ts';
 import { dbSizeOf } from '../maintenance.ts';
 import type { StoreStatus } from '../maintenance.ts';
 import type { ServedStore } from '../served-store.ts';

@@ -1,5 +1,5 @@
 /** The gRPC services and server options of a store's port. */
-import type { ServeOptions } from '../../../../shared/rpc/serve.ts';
+import type { ServeOptions } from '#shared/rpc/serve.ts';
 import { authService } from '../auth.ts';
 import { changesService } from '../changes.ts';
 import { clusterService } from '../cluster.ts';

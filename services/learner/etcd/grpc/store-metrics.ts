@@ -1,5 +1,5 @@
 /** The metrics of a learner that have a series for each of its stores, with the labels `store` and `group`. */
-import type { Metrics } from '../../../../shared/process/telemetry/metrics.ts';
+import type { Metrics } from '#shared/process/telemetry/metrics.ts';
 import type { StoreServer } from './server.ts';
 
 /** The parts of a store's server that the metrics read. */

@@ -2,18 +2,18 @@
  * Starts and stops a server for each store that is placed in this learner's group. The stores are the default one and
  * those that operators created (`shared/machine/stores.ts`). Each has its own port.
  */
-import type { Outcome } from '../../../../shared/kv/apply.ts';
-import { messageOf, SynodError } from '../../../../shared/base/errors.ts';
-import { decodeJson, encodeJson } from '../../../../shared/machine/json.ts';
-import { RETENTION_LOG, STORES_LOG } from '../../../../shared/machine/machines.ts';
-import { retention } from '../../../../shared/machine/retention.ts';
-import { DEFAULT_STORE } from '../../../../shared/machine/stores.ts';
-import type { StoreEntry, StoresList } from '../../../../shared/machine/stores.ts';
-import { groupsOf } from '../../../../shared/membership/groups.ts';
-import type { Note } from '../../../../shared/paxos/notes.ts';
-import type { ListenUrl } from '../../../../shared/process/config/values.ts';
-import { storeLog, storeNumber } from '../../../../shared/kv/log.ts';
-import type { StoreAddress } from '../../../../shared/wire/gen/synod/v1/learner_service.ts';
+import type { Outcome } from '#shared/kv/apply.ts';
+import { messageOf, SynodError } from '#shared/base/errors.ts';
+import { decodeJson, encodeJson } from '#shared/machine/json.ts';
+import { RETENTION_LOG, STORES_LOG } from '#shared/machine/machines.ts';
+import { retention } from '#shared/machine/retention.ts';
+import { DEFAULT_STORE } from '#shared/machine/stores.ts';
+import type { StoreEntry, StoresList } from '#shared/machine/stores.ts';
+import { groupsOf } from '#shared/membership/groups.ts';
+import type { Note } from '#shared/paxos/notes.ts';
+import type { ListenUrl } from '#shared/process/config/values.ts';
+import { storeLog, storeNumber } from '#shared/kv/log.ts';
+import type { StoreAddress } from '#shared/wire/gen/synod/v1/learner_service.ts';
 import type { LearnerConfig } from '../../config.ts';
 import type { Gauges } from '../../metrics.ts';
 import { cachedWhileBehind } from '../../cached-while-behind.ts';

@@ -5,7 +5,7 @@
 import { existsSync, linkSync, readdirSync, renameSync, statSync, symlinkSync } from 'node:fs';
 import type { X509Certificate } from 'node:crypto';
 import { join, relative } from 'node:path';
-import { makeDirectory, removeFile, replaceFile, syncDirectory } from '../../../process/files.ts';
+import { makeDirectory, removeFile, replaceFile, syncDirectory } from '#shared/process/files.ts';
 import { holderFor, isTrusted, parsePair } from '../keys.ts';
 import type { Files } from '../keys.ts';
 import { factsOf, pemIn } from '../read.ts';

@@ -3,7 +3,7 @@
  * restores, and `embedded.json` from embedded clusters.
  */
 import { join } from 'node:path';
-import { removeFile } from '../../../process/files.ts';
+import { removeFile } from '#shared/process/files.ts';
 import { textIn } from '../../cert/read.ts';
 import { formatMembers, parseMembers } from '../members.ts';
 import { parseRecord } from '../record.ts';

@@ -5,7 +5,7 @@
 import { createInterface } from 'node:readline';
 import { text } from 'node:stream/consumers';
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
-import { listens } from '../../../../shared/rpc/listens.ts';
+import { listens } from '#shared/rpc/listens.ts';
 import { built, eventually, Harness, scratch, synodctl } from '../../../support/cluster.ts';
 import { freePorts } from '../../../support/ports.ts';
 import { Kubeadm } from '../kubeadm.ts';

@@ -5,7 +5,7 @@
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
-import { storeLog } from '../../../../shared/kv/log.ts';
+import { storeLog } from '#shared/kv/log.ts';
 import { built, Harness, main, runToEnd, scratch } from '../../../support/cluster.ts';
 import { freePorts } from '../../../support/ports.ts';
 import { Kubeadm } from '../kubeadm.ts';

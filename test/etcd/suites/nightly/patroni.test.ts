@@ -7,7 +7,7 @@ import { chownSync, existsSync, readdirSync, readFileSync, writeFileSync } from 
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
-import { storeLog } from '../../../../shared/kv/log.ts';
+import { storeLog } from '#shared/kv/log.ts';
 import { built, Harness, isAlive, scratch } from '../../../support/cluster.ts';
 import { freePorts } from '../../../support/ports.ts';
 import { Daemon, describeSuite } from '../suite.ts';

@@ -1,6 +1,6 @@
 // Goal: a change survives accidents that come together. Method: shipped acceptors on disks in memory; calls are held back, and disks fail.
 import { describe, expect, test } from '@jest/globals';
-import { messageOf } from '../../../../shared/base/errors.ts';
+import { messageOf } from '#shared/base/errors.ts';
 import {
   dumpJournal,
   isDamagedUnusedJournal,
@@ -9,10 +9,10 @@ import {
   readConfigurations,
   readDiskIdentity,
   writeConfigurations,
-} from '../../../../shared/journal/index.ts';
+} from '#shared/journal/index.ts';
 import { Calls } from '../../../../services/acceptor/calls.ts';
-import { successorOf } from '../../../../shared/membership/configuration.ts';
-import { NO_CHANGE } from '../../../../shared/membership/successor.ts';
+import { successorOf } from '#shared/membership/configuration.ts';
+import { NO_CHANGE } from '#shared/membership/successor.ts';
 import { ManualClock } from '../../../support/manual-clock.ts';
 import { diskError } from '../../../../services/local/embedded/memory-disk.ts';
 import { classic, LOG, prepare } from '../../../support/paxos.ts';

@@ -1,11 +1,11 @@
 // Goal: one successor is chosen, and a change that was begun is finished (R17). Method: shipped acceptors on disks in memory.
 import { describe, expect, test } from '@jest/globals';
-import type { Contacts } from '../../../../shared/reconfiguration/contacts.ts';
-import { plan } from '../../../../shared/reconfiguration/plan.ts';
-import type { RequestedChange } from '../../../../shared/reconfiguration/plan.ts';
-import type { Ballot } from '../../../../shared/paxos/ballot.ts';
-import type { Configuration } from '../../../../shared/membership/configuration.ts';
-import type { Standing } from '../../../../shared/wire/codec/succession.ts';
+import type { Contacts } from '#shared/reconfiguration/contacts.ts';
+import { plan } from '#shared/reconfiguration/plan.ts';
+import type { RequestedChange } from '#shared/reconfiguration/plan.ts';
+import type { Ballot } from '#shared/paxos/ballot.ts';
+import type { Configuration } from '#shared/membership/configuration.ts';
+import type { Standing } from '#shared/wire/codec/succession.ts';
 import { classic } from '../../../support/paxos.ts';
 import { addressOf, Cluster, refuse } from '../../../support/reconfiguring-cluster.ts';
 import { diskOf, firstOf, memberOf } from '../../../support/configurations.ts';

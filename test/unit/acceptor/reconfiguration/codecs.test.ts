@@ -1,20 +1,20 @@
 // Goal: configurations come back from messages and from the disk as they were, and what no cluster could work in is refused.
 import { describe, expect, test } from '@jest/globals';
-import { BALLOT_ZERO, INHERITED } from '../../../../shared/paxos/ballot.ts';
-import { HISTORY_MAX, idOf } from '../../../../shared/membership/configuration.ts';
-import type { Configuration } from '../../../../shared/membership/configuration.ts';
-import type { ClusterMembers } from '../../../../shared/membership/member-list.ts';
-import { NO_CHANGE, withNewer } from '../../../../shared/membership/successor.ts';
+import { BALLOT_ZERO, INHERITED } from '#shared/paxos/ballot.ts';
+import { HISTORY_MAX, idOf } from '#shared/membership/configuration.ts';
+import type { Configuration } from '#shared/membership/configuration.ts';
+import type { ClusterMembers } from '#shared/membership/member-list.ts';
+import { NO_CHANGE, withNewer } from '#shared/membership/successor.ts';
 import {
   decodeConfigurationState,
   encodeConfigurationState,
   readConfiguration,
   readHistory,
   writeConfiguration,
-} from '../../../../shared/wire/codec/configuration.ts';
-import { readBallot, writeBallot } from '../../../../shared/wire/codec/fields.ts';
-import { decodeRecord, encodeRecord } from '../../../../shared/wire/codec/record.ts';
-import * as codec from '../../../../shared/wire/codec/succession.ts';
+} from '#shared/wire/codec/configuration.ts';
+import { readBallot, writeBallot } from '#shared/wire/codec/fields.ts';
+import { decodeRecord, encodeRecord } from '#shared/wire/codec/record.ts';
+import * as codec from '#shared/wire/codec/succession.ts';
 import { batch, classic, LOG, promised, vote } from '../../../support/paxos.ts';
 import { diskOf, firstOf, memberOf, nextOf } from '../../../support/configurations.ts';
 

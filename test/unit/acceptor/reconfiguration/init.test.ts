@@ -1,8 +1,8 @@
 // Goal: init binds an id to the first disks once, wherever it is cut off (R5). Method: its steps against shipped acceptors.
 import { expect, test } from '@jest/globals';
 import { initialise } from '../../../../services/acceptor/reconfiguration/founding.ts';
-import { stepInit } from '../../../../shared/reconfiguration/init.ts';
-import type { InitRecord } from '../../../../shared/reconfiguration/init.ts';
+import { stepInit } from '#shared/reconfiguration/init.ts';
+import type { InitRecord } from '#shared/reconfiguration/init.ts';
 import { Cluster } from '../../../support/reconfiguring-cluster.ts';
 
 const IDS = [1, 2, 3];

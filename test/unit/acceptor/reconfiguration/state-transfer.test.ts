@@ -1,13 +1,13 @@
 // Goal: a member inherits all that is chosen, whatever happens while it copies (R17). Method: shipped acceptors on disks in memory, with
 // calls that are held back at the worst moment, and crashes all through a change.
 import { describe, expect, jest, test } from '@jest/globals';
-import { tombstoneOf } from '../../../../shared/base/tombstone.ts';
+import { tombstoneOf } from '#shared/base/tombstone.ts';
 import { CALL } from '../../../../services/acceptor/calls.ts';
 import { TransferGate } from '../../../../services/acceptor/reconfiguration/gate.ts';
-import { Acceptor } from '../../../../shared/paxos/acceptor/acceptor.ts';
-import { INHERITED } from '../../../../shared/paxos/ballot.ts';
-import { fromComplete } from '../../../../shared/paxos/acceptor/inheritance.ts';
-import type { Listing, Wanted } from '../../../../shared/wire/codec/succession.ts';
+import { Acceptor } from '#shared/paxos/acceptor/acceptor.ts';
+import { INHERITED } from '#shared/paxos/ballot.ts';
+import { fromComplete } from '#shared/paxos/acceptor/inheritance.ts';
+import type { Listing, Wanted } from '#shared/wire/codec/succession.ts';
 import { accept, AcceptorRig, classic, LOG, owner, prepare, promised, vote } from '../../../support/paxos.ts';
 import { Cluster, isInheriting, refuse, SEGMENT_BYTES } from '../../../support/reconfiguring-cluster.ts';
 import type { Call } from '../../../support/reconfiguring-cluster.ts';

@@ -3,7 +3,7 @@
  * commands, whose sums were computed by the code of commit 2e55b298. A change of these sums is always a bug.
  */
 import { expect, test } from '@jest/globals';
-import { RowSum } from '../../../../shared/machine/row-sum.ts';
+import { RowSum } from '#shared/machine/row-sum.ts';
 import { OldCommands } from './old-commands.ts';
 import { OldTestStore } from './old-store.ts';
 

@@ -1,5 +1,5 @@
 /** Seeded streams of commands as the releases up to 0.3.0 wrote them. Tests pin their effects, so no draw may change. */
-import { Command, Request } from '../../../../shared/wire/gen-store/synod/store/upgrade/v1/command.ts';
+import { Command, Request } from '#shared/wire/gen-store/synod/store/upgrade/v1/command.ts';
 import { Prng } from '../../../support/prng.ts';
 
 /** What a learner saw of the store when it made a command. */

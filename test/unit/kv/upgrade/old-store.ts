@@ -1,9 +1,9 @@
 /** A store in the layout of 0.3.0, over rows in memory. */
-import { atOnce } from '../../../../shared/kv/steps.ts';
-import { liveRows } from '../../../../shared/kv/upgrade/banks.ts';
-import { readHead } from '../../../../shared/kv/upgrade/head.ts';
-import { oldStoreMachine } from '../../../../shared/kv/upgrade/machine.ts';
-import { readRights } from '../../../../shared/kv/upgrade/rights.ts';
+import { atOnce } from '#shared/kv/steps.ts';
+import { liveRows } from '#shared/kv/upgrade/banks.ts';
+import { readHead } from '#shared/kv/upgrade/head.ts';
+import { oldStoreMachine } from '#shared/kv/upgrade/machine.ts';
+import { readRights } from '#shared/kv/upgrade/rights.ts';
 import { MemoryRows } from '../../../support/store.ts';
 import type { OldCommands } from './old-commands.ts';
 

@@ -1,14 +1,14 @@
 /** Goal: requests share commands, and renewals never wait behind bulk writes. Method: a log that the test stands in for. */
 import { setImmediate as nextTick } from 'node:timers/promises';
 import { expect, jest, test } from '@jest/globals';
-import { decodeChange, decodeCommand, encodeCommand } from '../../../../shared/kv/command.ts';
-import type { Change, Request } from '../../../../shared/kv/command.ts';
-import type { Outcome } from '../../../../shared/kv/apply.ts';
+import { decodeChange, decodeCommand, encodeCommand } from '#shared/kv/command.ts';
+import type { Change, Request } from '#shared/kv/command.ts';
+import type { Outcome } from '#shared/kv/apply.ts';
 import type { Sender } from '../../../../services/learner/etcd/batcher.ts';
-import { Refusal } from '../../../../shared/kv/errors.ts';
-import { packIds } from '../../../../shared/kv/leases.ts';
+import { Refusal } from '#shared/kv/errors.ts';
+import { packIds } from '#shared/kv/leases.ts';
 import { Batcher } from '../../../../services/learner/etcd/batcher.ts';
-import { SynodError } from '../../../../shared/base/errors.ts';
+import { SynodError } from '#shared/base/errors.ts';
 import { ManualClock } from '../../../support/manual-clock.ts';
 import { StoreLog } from '../../../support/store-log.ts';
 import { requestOf } from '../../../support/store.ts';

@@ -1,10 +1,10 @@
 /** Goal: a store names the keys of its revisions. Method: its handler on a log in memory. */
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
 import { changesService } from '../../../../services/learner/etcd/changes.ts';
-import type { Call } from '../../../../shared/wire/calls.ts';
-import { CompactionRequest, DeleteRangeRequest, PutRequest } from '../../../../shared/wire/gen-store/etcd/rpc.ts';
-import { ChangesRequest } from '../../../../shared/wire/gen-store/synod/store/v1/changes.ts';
-import type { ChangesResponse } from '../../../../shared/wire/gen-store/synod/store/v1/changes.ts';
+import type { Call } from '#shared/wire/calls.ts';
+import { CompactionRequest, DeleteRangeRequest, PutRequest } from '#shared/wire/gen-store/etcd/rpc.ts';
+import { ChangesRequest } from '#shared/wire/gen-store/synod/store/v1/changes.ts';
+import type { ChangesResponse } from '#shared/wire/gen-store/synod/store/v1/changes.ts';
 import { MemoryCall } from '../../../support/calls.ts';
 import { ManualClock } from '../../../support/manual-clock.ts';
 import { servedStore, StoreLog } from '../../../support/store-log.ts';

@@ -3,10 +3,10 @@
  * off; old revisions go when they may. Method: learners on one log with delays, on a clock that the test moves.
  */
 import { describe, expect, test } from '@jest/globals';
-import { packIds } from '../../../../shared/kv/leases.ts';
+import { packIds } from '#shared/kv/leases.ts';
 import { Compactor } from '../../../../services/learner/etcd/compactor.ts';
 import type { HistoryLimits, RevisionSample } from '../../../../services/learner/etcd/compactor.ts';
-import { PutRequest } from '../../../../shared/wire/gen-store/etcd/rpc.ts';
+import { PutRequest } from '#shared/wire/gen-store/etcd/rpc.ts';
 import { ManualClock } from '../../../support/manual-clock.ts';
 import { Prng } from '../../../support/prng.ts';
 import { utf8 } from '../../../support/store.ts';

@@ -2,9 +2,9 @@
 import { expect, test } from '@jest/globals';
 import { LeaderCheck } from '../../../../services/learner/etcd/leader-check.ts';
 import type { StoreNode } from '../../../../services/learner/etcd/node.ts';
-import type { Clock } from '../../../../shared/base/clock.ts';
-import { SynodError } from '../../../../shared/base/errors.ts';
-import { DEFAULT_TIMING } from '../../../../shared/base/timing.ts';
+import type { Clock } from '#shared/base/clock.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import { DEFAULT_TIMING } from '#shared/base/timing.ts';
 import { MemoryCall, MemoryStream } from '../../../support/calls.ts';
 import { ManualClock } from '../../../support/manual-clock.ts';
 

@@ -1,8 +1,8 @@
 /** Goal: a learner raises NOSPACE before its indexes outgrow their memory. Method: one learner on a log in memory, with a small share. */
 import { expect, jest, test } from '@jest/globals';
-import { DEFAULT_TIMING } from '../../../../shared/base/timing.ts';
-import type { Change } from '../../../../shared/kv/command.ts';
-import { AlarmRequest_AlarmAction as Action, AlarmType } from '../../../../shared/wire/gen-store/etcd/rpc.ts';
+import { DEFAULT_TIMING } from '#shared/base/timing.ts';
+import type { Change } from '#shared/kv/command.ts';
+import { AlarmRequest_AlarmAction as Action, AlarmType } from '#shared/wire/gen-store/etcd/rpc.ts';
 import { MemoryCall } from '../../../support/calls.ts';
 import { ManualClock } from '../../../support/manual-clock.ts';
 import { servedStore, StoreLog } from '../../../support/store-log.ts';

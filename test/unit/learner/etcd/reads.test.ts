@@ -4,18 +4,18 @@
  */
 import { setImmediate as nextTick } from 'node:timers/promises';
 import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals';
-import { DEFAULT_TIMING } from '../../../../shared/base/timing.ts';
-import { Answer, PIECE } from '../../../../shared/kv/answer.ts';
-import { Reader } from '../../../../shared/kv/reader.ts';
-import { ALL_KEYS, keyToBytes } from '../../../../shared/kv/bounds.ts';
-import type { KeyValue } from '../../../../shared/wire/gen-store/etcd/kv.ts';
+import { DEFAULT_TIMING } from '#shared/base/timing.ts';
+import { Answer, PIECE } from '#shared/kv/answer.ts';
+import { Reader } from '#shared/kv/reader.ts';
+import { ALL_KEYS, keyToBytes } from '#shared/kv/bounds.ts';
+import type { KeyValue } from '#shared/wire/gen-store/etcd/kv.ts';
 import { storeStatusOf } from '../../../../services/learner/etcd/errors.ts';
 import { kvService } from '../../../../services/learner/etcd/kv.ts';
 import type { ServedStore } from '../../../../services/learner/etcd/served-store.ts';
-import { SynodError } from '../../../../shared/base/errors.ts';
-import { Damage } from '../../../../shared/replica/damage.ts';
-import { Pieces } from '../../../../shared/wire/calls.ts';
-import type { Call } from '../../../../shared/wire/calls.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import { Damage } from '#shared/replica/damage.ts';
+import { Pieces } from '#shared/wire/calls.ts';
+import type { Call } from '#shared/wire/calls.ts';
 import {
   PutRequest,
   RangeRequest,
@@ -25,7 +25,7 @@ import {
   RangeStreamResponse,
   TxnRequest,
   TxnResponse,
-} from '../../../../shared/wire/gen-store/etcd/rpc.ts';
+} from '#shared/wire/gen-store/etcd/rpc.ts';
 import { MemoryCall, MemoryStream } from '../../../support/calls.ts';
 import { ManualClock } from '../../../support/manual-clock.ts';
 import { Prng } from '../../../support/prng.ts';

@@ -2,10 +2,10 @@
 import { expect, jest, test } from '@jest/globals';
 import { listedStores, unlessDeleted } from '../../../../services/learner/etcd/store-list.ts';
 import type { ReplicatedLog } from '../../../../services/learner/replicated-log.ts';
-import { SynodError } from '../../../../shared/base/errors.ts';
-import { storeLog } from '../../../../shared/kv/log.ts';
-import { encodeJson } from '../../../../shared/machine/json.ts';
-import { STORES_LOG } from '../../../../shared/machine/machines.ts';
+import { SynodError } from '#shared/base/errors.ts';
+import { storeLog } from '#shared/kv/log.ts';
+import { encodeJson } from '#shared/machine/json.ts';
+import { STORES_LOG } from '#shared/machine/machines.ts';
 
 class Learner {
   chosen = { next: 1, stores: [{ number: 2 }] };

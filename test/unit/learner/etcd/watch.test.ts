@@ -1,9 +1,9 @@
 /** Goal: a large revision leaves as its client takes it, and nothing comes between. Method: a stream in memory. */
 import { setImmediate as nextTick } from 'node:timers/promises';
 import { expect, test } from '@jest/globals';
-import type { Change } from '../../../../shared/kv/command.ts';
+import type { Change } from '#shared/kv/command.ts';
 import { watchService } from '../../../../services/learner/etcd/watch.ts';
-import { WatchRequest, WatchResponse } from '../../../../shared/wire/gen-store/etcd/rpc.ts';
+import { WatchRequest, WatchResponse } from '#shared/wire/gen-store/etcd/rpc.ts';
 import { MemoryStream } from '../../../support/calls.ts';
 import { ManualClock } from '../../../support/manual-clock.ts';
 import { requestOf, utf8 } from '../../../support/store.ts';

@@ -1,13 +1,13 @@
 /** Goal: a watch has every event once, in order, or hears that it cannot. Method: watches over a store in memory, whose turns the test gives. */
 import { describe, expect, jest, test } from '@jest/globals';
-import type { Permit } from '../../../../shared/base/budget.ts';
-import { SynodError } from '../../../../shared/base/errors.ts';
+import type { Permit } from '#shared/base/budget.ts';
+import { SynodError } from '#shared/base/errors.ts';
 import { IntervalTree } from '../../../../services/learner/etcd/interval-tree.ts';
 import { Watches } from '../../../../services/learner/etcd/watches.ts';
 import type { Watcher } from '../../../../services/learner/etcd/watches.ts';
-import { Damage } from '../../../../shared/replica/damage.ts';
-import { boundsOf, isWithin } from '../../../../shared/kv/bounds.ts';
-import type { Bounds } from '../../../../shared/kv/bounds.ts';
+import { Damage } from '#shared/replica/damage.ts';
+import { boundsOf, isWithin } from '#shared/kv/bounds.ts';
+import type { Bounds } from '#shared/kv/bounds.ts';
 import { Prng } from '../../../support/prng.ts';
 import { budgetOf } from '../../../support/budget.ts';
 import { stepping } from '../../../support/stepping.ts';

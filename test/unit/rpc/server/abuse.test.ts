@@ -3,13 +3,13 @@
  * memory and on work, never on time.
  */
 import { afterEach, expect, test } from '@jest/globals';
-import type { Route, ServedCall } from '../../../../shared/rpc/server/call.ts';
-import { CODE, FLAG, FRAME } from '../../../../shared/rpc/server/frames.ts';
-import type { ServerLimits } from '../../../../shared/rpc/server/limits.ts';
-import { GrpcServer } from '../../../../shared/rpc/server/server.ts';
+import type { Route, ServedCall } from '#shared/rpc/server/call.ts';
+import { CODE, FLAG, FRAME } from '#shared/rpc/server/frames.ts';
+import type { ServerLimits } from '#shared/rpc/server/limits.ts';
+import { GrpcServer } from '#shared/rpc/server/server.ts';
 import { until } from '../../../support/until.ts';
 import { call, field, frame, headers, RawClient, request, uint32 } from '../../../support/raw-client.ts';
-import { Admission } from '../../../../shared/rpc/server/admission.ts';
+import { Admission } from '#shared/rpc/server/admission.ts';
 import { silentLog } from '../../../support/silent-log.ts';
 
 const cleanups: (() => void | Promise<void>)[] = [];

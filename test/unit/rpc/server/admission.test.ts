@@ -3,16 +3,16 @@
  * (R14). Method: clients without a network or a clock, and a budget of 128 KiB each for requests and answers; at the end a real client.
  */
 import { afterEach, describe, expect, jest, test } from '@jest/globals';
-import { connect } from '../../../../shared/rpc/connection.ts';
-import { service } from '../../../../shared/rpc/methods.ts';
-import { serve } from '../../../../shared/rpc/serve.ts';
-import { Admission } from '../../../../shared/rpc/server/admission.ts';
-import type { Route, ServedCall } from '../../../../shared/rpc/server/call.ts';
-import { CODE, FRAME } from '../../../../shared/rpc/server/frames.ts';
-import { framed } from '../../../../shared/rpc/server/output.ts';
-import { CALL_BYTES } from '../../../../shared/rpc/server/requests.ts';
-import type { Call } from '../../../../shared/wire/calls.ts';
-import { raw } from '../../../../shared/wire/raw.ts';
+import { connect } from '#shared/rpc/connection.ts';
+import { service } from '#shared/rpc/methods.ts';
+import { serve } from '#shared/rpc/serve.ts';
+import { Admission } from '#shared/rpc/server/admission.ts';
+import type { Route, ServedCall } from '#shared/rpc/server/call.ts';
+import { CODE, FRAME } from '#shared/rpc/server/frames.ts';
+import { framed } from '#shared/rpc/server/output.ts';
+import { CALL_BYTES } from '#shared/rpc/server/requests.ts';
+import type { Call } from '#shared/wire/calls.ts';
+import { raw } from '#shared/wire/raw.ts';
 import { silentLog } from '../../../support/silent-log.ts';
 import { until } from '../../../support/until.ts';
 import { FakeCaller, makeHub, turn } from '../../../support/fake-caller.ts';

@@ -5,10 +5,10 @@
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { afterEach, expect, jest, test } from '@jest/globals';
-import { Call } from '../../../../shared/rpc/server/call.ts';
-import type { Route, ServedCall } from '../../../../shared/rpc/server/call.ts';
-import { CODE, FLAG, FRAME } from '../../../../shared/rpc/server/frames.ts';
-import { ResponseHeaders } from '../../../../shared/rpc/server/response-headers.ts';
+import { Call } from '#shared/rpc/server/call.ts';
+import type { Route, ServedCall } from '#shared/rpc/server/call.ts';
+import { CODE, FLAG, FRAME } from '#shared/rpc/server/frames.ts';
+import { ResponseHeaders } from '#shared/rpc/server/response-headers.ts';
 import { FakeCaller, makeHub, turn } from '../../../support/fake-caller.ts';
 import { call, field, frame, request, uint32 } from '../../../support/raw-client.ts';
 import { ECHO, ECHOES } from './routes.ts';

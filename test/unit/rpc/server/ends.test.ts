@@ -3,10 +3,10 @@
  * without a network (fake-caller.ts) that take no answers, or leave.
  */
 import { expect, test } from '@jest/globals';
-import type { Route, ServedCall } from '../../../../shared/rpc/server/call.ts';
-import { CODE, FLAG, FRAME } from '../../../../shared/rpc/server/frames.ts';
-import { framed } from '../../../../shared/rpc/server/output.ts';
-import { RecentStreams } from '../../../../shared/rpc/server/recent-streams.ts';
+import type { Route, ServedCall } from '#shared/rpc/server/call.ts';
+import { CODE, FLAG, FRAME } from '#shared/rpc/server/frames.ts';
+import { framed } from '#shared/rpc/server/output.ts';
+import { RecentStreams } from '#shared/rpc/server/recent-streams.ts';
 import { FakeCaller, makeHub, turn } from '../../../support/fake-caller.ts';
 import type { FakeHub } from '../../../support/fake-caller.ts';
 import { call, frame, uint32 } from '../../../support/raw-client.ts';

@@ -6,13 +6,13 @@
 import { connect as connectHttp2 } from 'node:http2';
 import { connect } from 'node:net';
 import { afterEach, expect, test } from '@jest/globals';
-import type { Route, ServedCall } from '../../../../shared/rpc/server/call.ts';
-import { FrameReader } from '../../../../shared/rpc/server/frame-reader.ts';
-import { CODE, ConnectionError, FLAG, FRAME, PREFACE } from '../../../../shared/rpc/server/frames.ts';
-import type { RequestHeaders } from '../../../../shared/rpc/server/headers.ts';
-import { HeaderDecoder } from '../../../../shared/rpc/server/hpack.ts';
-import { framed } from '../../../../shared/rpc/server/output.ts';
-import { GrpcServer } from '../../../../shared/rpc/server/server.ts';
+import type { Route, ServedCall } from '#shared/rpc/server/call.ts';
+import { FrameReader } from '#shared/rpc/server/frame-reader.ts';
+import { CODE, ConnectionError, FLAG, FRAME, PREFACE } from '#shared/rpc/server/frames.ts';
+import type { RequestHeaders } from '#shared/rpc/server/headers.ts';
+import { HeaderDecoder } from '#shared/rpc/server/hpack.ts';
+import { framed } from '#shared/rpc/server/output.ts';
+import { GrpcServer } from '#shared/rpc/server/server.ts';
 import { Prng } from '../../../support/prng.ts';
 import { until } from '../../../support/until.ts';
 import { FakeCaller, makeHub, turn } from '../../../support/fake-caller.ts';
@@ -30,9 +30,9 @@ import {
   randomRequest,
 } from '../../../support/http2-traffic.ts';
 import type { Answer } from '../../../support/http2-traffic.ts';
-import { Guard, throwLater } from '../../../../shared/rpc/guard.ts';
-import type { BidiHandler } from '../../../../shared/wire/calls.ts';
-import { statusOf } from '../../../../shared/wire/status.ts';
+import { Guard, throwLater } from '#shared/rpc/guard.ts';
+import type { BidiHandler } from '#shared/wire/calls.ts';
+import { statusOf } from '#shared/wire/status.ts';
 import { silentLog } from '../../../support/silent-log.ts';
 
 const FROM = Number(process.env['SYNOD_FUZZ_FROM'] ?? 1);

@@ -1,10 +1,10 @@
 /** Goal: compressed messages cost no more memory than others (R14). Method: clients without a network, and 128 KiB for requests. */
 import { gunzipSync, gzipSync } from 'node:zlib';
 import { expect, test } from '@jest/globals';
-import type { Route, ServedCall } from '../../../../shared/rpc/server/call.ts';
-import { FLAG, FRAME } from '../../../../shared/rpc/server/frames.ts';
-import { framed } from '../../../../shared/rpc/server/output.ts';
-import { CALL_BYTES } from '../../../../shared/rpc/server/requests.ts';
+import type { Route, ServedCall } from '#shared/rpc/server/call.ts';
+import { FLAG, FRAME } from '#shared/rpc/server/frames.ts';
+import { framed } from '#shared/rpc/server/output.ts';
+import { CALL_BYTES } from '#shared/rpc/server/requests.ts';
 import { FakeCaller, makeHub, turn } from '../../../support/fake-caller.ts';
 import { call, field, frame } from '../../../support/raw-client.ts';
 

@@ -1,8 +1,8 @@
 /** Goal: header blocks are read as RFC 7541 says, and what is none ends the connection. Method: the examples of its appendix C. */
 import { describe, expect, test } from '@jest/globals';
-import { ConnectionError } from '../../../../shared/rpc/server/frames.ts';
-import { HeaderDecoder } from '../../../../shared/rpc/server/hpack.ts';
-import { decodeHuffman } from '../../../../shared/rpc/server/huffman.ts';
+import { ConnectionError } from '#shared/rpc/server/frames.ts';
+import { HeaderDecoder } from '#shared/rpc/server/hpack.ts';
+import { decodeHuffman } from '#shared/rpc/server/huffman.ts';
 import { Prng } from '../../../support/prng.ts';
 import { encodeHuffman } from '../../../support/http2-reference.ts';
 

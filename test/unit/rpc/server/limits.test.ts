@@ -3,10 +3,10 @@
  * and no clock (fake-caller.ts); an hour passes where a limit is to be over.
  */
 import { describe, expect, test } from '@jest/globals';
-import type { Route, ServedCall } from '../../../../shared/rpc/server/call.ts';
-import { CODE, FLAG, FRAME, STREAM_MAX } from '../../../../shared/rpc/server/frames.ts';
-import type { ServerLimits } from '../../../../shared/rpc/server/limits.ts';
-import { GrpcServer } from '../../../../shared/rpc/server/server.ts';
+import type { Route, ServedCall } from '#shared/rpc/server/call.ts';
+import { CODE, FLAG, FRAME, STREAM_MAX } from '#shared/rpc/server/frames.ts';
+import type { ServerLimits } from '#shared/rpc/server/limits.ts';
+import { GrpcServer } from '#shared/rpc/server/server.ts';
 import { until } from '../../../support/until.ts';
 import { FakeCaller, makeHub, turn } from '../../../support/fake-caller.ts';
 import type { FakeHub } from '../../../support/fake-caller.ts';

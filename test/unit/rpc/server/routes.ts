@@ -1,5 +1,5 @@
 /** Methods that answer each message with the same one. */
-import type { Route } from '../../../../shared/rpc/server/call.ts';
+import type { Route } from '#shared/rpc/server/call.ts';
 
 /** One message. */
 export const ECHO: Route = {

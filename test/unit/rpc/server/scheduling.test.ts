@@ -1,12 +1,12 @@
 /** Goal: no connection keeps the server to itself, however much one read brings. Method: each call takes a millisecond of a clock that the test moves. */
 import { afterEach, beforeEach, expect, jest, test } from '@jest/globals';
-import type { Route } from '../../../../shared/rpc/server/call.ts';
-import { FRAME } from '../../../../shared/rpc/server/frames.ts';
+import type { Route } from '#shared/rpc/server/call.ts';
+import { FRAME } from '#shared/rpc/server/frames.ts';
 import { until } from '../../../support/until.ts';
 import { FakeCaller, makeHub, turn } from '../../../support/fake-caller.ts';
 import type { FakeHub } from '../../../support/fake-caller.ts';
 import { call, request } from '../../../support/raw-client.ts';
-import { Admission } from '../../../../shared/rpc/server/admission.ts';
+import { Admission } from '#shared/rpc/server/admission.ts';
 import { silentLog } from '../../../support/silent-log.ts';
 
 let now: number;

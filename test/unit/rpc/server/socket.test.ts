@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { connect, createServer } from 'node:net';
 import type { AddressInfo, Socket } from 'node:net';
 import { expect, test } from '@jest/globals';
-import { readInto } from '../../../../shared/rpc/server/socket.ts';
+import { readInto } from '#shared/rpc/server/socket.ts';
 import { until } from '../../../support/until.ts';
 
 test('an accepted socket reads into the same memory each time', async () => {

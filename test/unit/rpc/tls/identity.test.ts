@@ -1,8 +1,8 @@
 /** Goal: a certificate proves exactly the member or the person that its SPIFFE id names. Method: names as Node writes them. */
 import { describe, expect, test } from '@jest/globals';
-import { sourceOf } from '../../../../shared/rpc/guard.ts';
-import { Identities, SPIFFE_IDS, isIdForm } from '../../../../shared/rpc/tls/identity.ts';
-import { ANONYMOUS } from '../../../../shared/wire/codec/header.ts';
+import { sourceOf } from '#shared/rpc/guard.ts';
+import { Identities, SPIFFE_IDS, isIdForm } from '#shared/rpc/tls/identity.ts';
+import { ANONYMOUS } from '#shared/wire/codec/header.ts';
 
 const here = new Identities('Shop');
 

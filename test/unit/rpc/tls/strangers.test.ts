@@ -11,12 +11,12 @@ import { join } from 'node:path';
 import { connect, createServer } from 'node:tls';
 import type { ConnectionOptions, TLSSocket } from 'node:tls';
 import { afterAll, beforeAll, expect, jest, test } from '@jest/globals';
-import { issue, makeAuthority } from '../../../../shared/ops/cert/authority.ts';
-import type { Pair } from '../../../../shared/ops/cert/authority.ts';
-import { makePair } from '../../../../shared/ops/cert/x509.ts';
-import { TlsMembership } from '../../../../shared/rpc/tls/membership.ts';
-import type { TlsConfig } from '../../../../shared/rpc/tls/membership.ts';
-import type { Header } from '../../../../shared/wire/codec/header.ts';
+import { issue, makeAuthority } from '#shared/ops/cert/authority.ts';
+import type { Pair } from '#shared/ops/cert/authority.ts';
+import { makePair } from '#shared/ops/cert/x509.ts';
+import { TlsMembership } from '#shared/rpc/tls/membership.ts';
+import type { TlsConfig } from '#shared/rpc/tls/membership.ts';
+import type { Header } from '#shared/wire/codec/header.ts';
 import { silentLog } from '../../../support/silent-log.ts';
 import { makeCertificate, ODD_USAGE } from '../../../support/localhost-certificate.ts';
 
