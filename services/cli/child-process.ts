@@ -30,7 +30,7 @@ export function asParent(main: string, args: readonly string[], signal: AbortSig
       run().catch((error: unknown) => {
         throw new SynodError(
           'UNAVAILABLE',
-          `the process that reads the folder could not start: ${messageOf(error)}. Check the memory and the limit on processes; then try again`,
+          `the process that reads the directory could not start: ${messageOf(error)}. Check the memory and the limit on processes; then try again`,
         );
       }),
   };

@@ -109,7 +109,7 @@ export function addressLines({ later, elsewhere }: OnDisk, first: number, portBa
       return `${member}, and is not run here. The one at ${grpc} is a standby.`;
     return elsewhere.includes(acceptor)
       ? `${member}, and is not run here. If it should be, start with the --port-base that gave it that address.`
-      : `${member}, but its folder is in ${data}, so it is started at ${grpc}, where nobody calls it.`;
+      : `${member}, but its directory is in ${data}, so it is started at ${grpc}, where nobody calls it.`;
   });
 }
 
@@ -154,7 +154,7 @@ function standbyLine({ id, data: directory = '' }: Member, isLost: boolean, advi
     return (
       `acceptor ${id} runs as a standby: it is no member. To make it one: ${command('add')}` +
       (id > first
-        ? `\nTo stop it instead, delete ${directory}. If it was removed, keep that folder until the change is done.`
+        ? `\nTo stop it instead, delete ${directory}. If it was removed, keep that directory until the change is done.`
         : '')
     );
   return (
@@ -220,7 +220,10 @@ export class AcceptorFollower {
         await this.#startAndStop();
         this.#lastLines.delete('folders');
       } catch (error) {
-        this.#sayOnce('folders', `The acceptors' folders cannot be read: ${messageOf(error)}. The cluster goes on.`);
+        this.#sayOnce(
+          'folders',
+          `The acceptors' directories cannot be read: ${messageOf(error)}. The cluster goes on.`,
+        );
       }
       for (const each of launcher.ofRole('acceptor')) await this.#reportStandby(each);
     }
@@ -239,7 +242,7 @@ export class AcceptorFollower {
       if (!isLeft && !elsewhere.includes(id)) continue;
       await launcher.remove(each);
       this.#lastLines.delete(each.name);
-      if (isLeft) say(`${each.name} is stopped: it is no member, and its folder is gone.`);
+      if (isLeft) say(`${each.name} is stopped: it is no member, and its directory is gone.`);
     }
     for (const id of wanted.filter((each) => !running.some(({ member }) => member.id === each)))
       await startAcceptor(id).then(

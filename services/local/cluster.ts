@@ -396,7 +396,7 @@ class Supervisor implements Cluster {
 function goneError(data: string): SynodError {
   return new SynodError(
     'FAILED_PRECONDITION',
-    `The cluster's files in ${data} are gone or replaced, so its members are not started again. Put the original folder back and start again, or give its new path with --data. Never start on an older copy: see docs/run/backup.md.`,
+    `The cluster's files in ${data} are gone or replaced, so its members are not started again. Put the original directory back and start again, or give its new path with --data. Never start on an older copy: see docs/run/backup.md.`,
   );
 }
 

@@ -76,7 +76,7 @@ async function claimOnce(directory: string, shape: Shape, portBase: number): Pro
     const why = diskErrorText(error, existsSync(directory) ? directory : dirname(resolve(directory)));
     throw new SynodError(
       'FAILED_PRECONDITION',
-      `The folder ${directory} (--data) cannot be used: ${why}`,
+      `The directory ${directory} (--data) cannot be used: ${why}`,
       'none',
       error,
     );
@@ -150,7 +150,7 @@ export async function refuseRunning(directory: string): Promise<void> {
   throw new SynodError(
     'FAILED_PRECONDITION',
     `This cluster already runs (process ${pid}, folder ${directory}): look at it with synodctl status${flag}, or stop it with kill ${pid}. ` +
-      `A second cluster needs a folder and ports of its own: ${START_WITH} --data data-${otherBase} --port-base ${otherBase}`,
+      `A second cluster needs a directory and ports of its own: ${START_WITH} --data data-${otherBase} --port-base ${otherBase}`,
   );
 }
 
@@ -201,7 +201,7 @@ const OWN = /^(supervisor\.lock(\..+)?|lock\.[0-9a-f]+\.sock|init\.json\.tmp|pro
  */
 function readCluster(directory: string, shape: Shape, quorum: string): LocalRecord | undefined {
   const refuse = (why: string): never => {
-    throw new SynodError('FAILED_PRECONDITION', `The folder ${directory} ${why}`);
+    throw new SynodError('FAILED_PRECONDITION', `The directory ${directory} ${why}`);
   };
   const names = listDirectory(directory, refuse).filter((name) => !isSystemFile(name) && !OLD_FILES.includes(name));
   const stored = readLocalRecord(directory);
@@ -216,7 +216,7 @@ function readCluster(directory: string, shape: Shape, quorum: string): LocalReco
   if (!/^[0-9a-f]{32}$/.test(stored.cluster))
     refuse(
       `is that of the cluster ${JSON.stringify(stored.cluster)}, but a local cluster has a generated id of 32 hexadecimal digits. ` +
-        "Start its members one by one (docs/run/deploy.md), or restore a learner's folder with synodctl cluster restore --cluster new.",
+        "Start its members one by one (docs/run/deploy.md), or restore a learner's directory with synodctl cluster restore --cluster new.",
     );
   if (stored.local.acceptors !== shape.acceptors)
     refuse(

@@ -77,7 +77,7 @@ export function refusals(members: readonly Launched[]): string[] {
 }
 
 const NEEDS_QUORUM =
-  'A disk can be replaced only while a quorum of acceptors has its data. Put their folders back, in place of the ones that a start has made. Otherwise see "After losing a majority" in docs/run/backup.md. Deleting the whole data directory begins an empty cluster, and loses what the members still hold.';
+  'A disk can be replaced only while a quorum of acceptors has its data. Put their directories back, in place of the ones that a start has made. Otherwise see "After losing a majority" in docs/run/backup.md. Deleting the whole data directory begins an empty cluster, and loses what the members still hold.';
 
 function mayServe({ refusal, standby }: Launched): boolean {
   return refusal === undefined && standby?.isLost !== true;

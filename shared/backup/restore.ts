@@ -67,7 +67,7 @@ export async function rebuild<T>(
 /** Creates a temporary directory that only the current user can access. */
 function scratchIn(parent = tmpdir()): Promise<string> {
   return mkdtemp(join(parent, 'synod-backup-')).catch((error: unknown) => {
-    throw new SynodError('FAILED_PRECONDITION', `no scratch folder can be made in ${parent}: ${messageOf(error)}`);
+    throw new SynodError('FAILED_PRECONDITION', `no scratch directory can be made in ${parent}: ${messageOf(error)}`);
   });
 }
 

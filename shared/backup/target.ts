@@ -26,7 +26,7 @@ async function openStorage(where: string): Promise<Target> {
   if (bucket === undefined)
     throw new SynodError(
       'INVALID_ARGUMENT',
-      'a backup lies in a folder or at s3://BUCKET/PREFIX. The address of a server goes into AWS_ENDPOINT_URL',
+      'a backup lies in a directory or at s3://BUCKET/PREFIX. The address of a server goes into AWS_ENDPOINT_URL',
     );
   const { s3Target } = await import('./targets/s3.ts');
   const components = path.split('/').filter((component) => component !== '');

@@ -173,7 +173,7 @@ export async function requireUnused(disk: Disk, role: string): Promise<void> {
 export function lostIdentityError(): SynodError {
   return new SynodError(
     'DATA_LOSS',
-    `the data directory is not empty: it holds a journal, but no whole ${IDENTITY_NAMES.join(' or ')}. If synodctl cluster restore was interrupted, restore again. Otherwise keep the folder, which has the acceptor's votes, and put only ${IDENTITY_NAMES[0]} back from a copy of this folder. Without such a copy, the disk must be replaced. ${REPLACE_DISK}`,
+    `the data directory is not empty: it holds a journal, but no whole ${IDENTITY_NAMES.join(' or ')}. If synodctl cluster restore was interrupted, restore again. Otherwise keep the directory, which has the acceptor's votes, and put only ${IDENTITY_NAMES[0]} back from a copy of this directory. Without such a copy, the disk must be replaced. ${REPLACE_DISK}`,
   );
 }
 
@@ -182,7 +182,7 @@ function refuseUsed(names: readonly string[], role: string): void {
   if (other !== undefined)
     throw new SynodError(
       'FAILED_PRECONDITION',
-      `the data directory is not empty: it holds ${other} and no ${IDENTITY_NAMES[0]}. Give the ${role} a folder of its own. If this one was its own, files were removed: put them back, or replace its disk as docs/run/maintain.md says`,
+      `the data directory is not empty: it holds ${other} and no ${IDENTITY_NAMES[0]}. Give the ${role} a directory of its own. If this one was its own, files were removed: put them back, or replace its disk as docs/run/maintain.md says`,
     );
 }
 

@@ -84,6 +84,6 @@ async function replaceBytes(disk: Disk, temporary: string, bytes: Uint8Array, sy
 function damaged(name: string, why: string): SynodError {
   return new SynodError(
     'DATA_LOSS',
-    `the file ${name} in the data directory is damaged (${why}). Never start this acceptor with an older copy of the folder. ${REPLACE_DISK}`,
+    `the file ${name} in the data directory is damaged (${why}). Never start this acceptor with an older copy of the directory. ${REPLACE_DISK}`,
   );
 }

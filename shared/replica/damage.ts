@@ -66,8 +66,8 @@ export class ReplicaDamage extends SynodError {
   constructor(directory: string, what: string, cause?: unknown) {
     super(
       'DATA_LOSS',
-      `the learner's replica in ${directory} is damaged: ${what}. Put a whole copy back; or move the folder away, and the learner takes ` +
-        'everything anew from another one, if there is one with data. Keep the folder until then',
+      `the learner's replica in ${directory} is damaged: ${what}. Put a whole copy back; or move the directory away, and the learner takes ` +
+        'everything anew from another one, if there is one with data. Keep the directory until then',
       'none',
       cause,
     );

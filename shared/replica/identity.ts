@@ -23,7 +23,7 @@ export function openIdentity(rows: Rows, wanted: ReplicaIdentity): ReplicaIdenti
   if (identity === LOST_IDENTITY)
     throw new SynodError(
       'DATA_LOSS',
-      "the identity of the learner's replica is damaged. Move the folder away, and the learner takes everything anew from another one. " +
+      "the identity of the learner's replica is damaged. Move the directory away, and the learner takes everything anew from another one. " +
         'If no other learner has the logs, use synodctl cluster restore, which can still read them',
     );
   if (format !== undefined && ![1, 2, FORMAT].includes(format as number))
@@ -35,7 +35,7 @@ export function openIdentity(rows: Rows, wanted: ReplicaIdentity): ReplicaIdenti
     throw new SynodError(
       'FAILED_PRECONDITION',
       `the learner's replica belongs to learner ${identity.learner} of cluster ${identity.cluster}; ` +
-        `this is learner ${wanted.learner} of cluster ${wanted.cluster}. Give it the folder of its own`,
+        `this is learner ${wanted.learner} of cluster ${wanted.cluster}. Give it the directory of its own`,
     );
   if (format !== FORMAT) rows.put(keys.identity(), encodeJson({ format: FORMAT, ...identity }));
   return identity;

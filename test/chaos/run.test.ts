@@ -25,7 +25,7 @@ const FLAGS = ['--seconds', '12', '--seed', '7', '--acceptors', '3', '--proposer
 const folder = scratch();
 const file = join(folder.path, 'result.json');
 const html = join(folder.path, 'page.html');
-/** Where the run makes its folder. */
+/** Where the run makes its directory. */
 const temporary = join(folder.path, 'tmp');
 let ended: Ended;
 beforeAll(async () => {

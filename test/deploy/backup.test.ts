@@ -17,7 +17,7 @@ import { notHardened, notRestricted } from './restricted.ts';
 const loaded = (env: Record<string, string>): unknown =>
   loadConfig(backupSettings, { name: 'backup', summary: '', argv: [], env });
 
-test("the unit writes to its own folder, and is confined as a learner's", () => {
+test("the unit writes to its own directory, and is confined as a learner's", () => {
   const linesOf = (name: string): string[] => textOf(ROOT, `deploy/systemd/${name}.service`).match(/^\w+=.*$/gm)!;
   const own = linesOf('synod-backup');
   const learner = linesOf('synod-learner@').map((line) => line.replace(/learner([- ]%i)?/g, 'backup'));

@@ -1,5 +1,5 @@
 /**
- * The container image as a folder, without a container engine: what the Dockerfile copies is copied, what it runs in its working
+ * The container image as a directory, without a container engine: what the Dockerfile copies is copied, what it runs in its working
  * folder is run. `npm ci` alone is not run again; its result is taken from the packages that are installed here, by the lock file.
  */
 import { execFileSync } from 'node:child_process';
@@ -23,7 +23,7 @@ export interface Image {
 /** Commands that are run as they stand. Others change what the base image brings, which is not here. */
 const RUN_HERE = /^(npm run build|find dist|chmod -R)/;
 
-/** Makes the image in a folder. Throws where a step fails. */
+/** Makes the image in a directory. Throws where a step fails. */
 export function assembleImage(folder: string): Image {
   const { stages } = parseDockerfile(textOf(ROOT, DOCKERFILE));
   const roots = new Map<string, string>();

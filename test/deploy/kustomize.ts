@@ -43,7 +43,7 @@ export function chart(release: Release = {}): KubeObject[] {
   return isSkipped ? [] : render(ROOT, release);
 }
 
-/** What `kubectl kustomize` prints for a folder. Throws with its words where it fails. */
+/** What `kubectl kustomize` prints for a directory. Throws with its words where it fails. */
 function kustomize(folder: string): string {
   if (isSkipped) return '';
   const { status, stdout, stderr } = spawnSync('kubectl', ['kustomize', folder], {

@@ -115,7 +115,7 @@ rendering('production', () => {
       expect(probe!.httpGet).toMatchObject({ port: 'http', scheme: 'HTTPS' });
   });
 
-  test('mounts the Secret of each role as a folder that only the user of the pod reads', () => {
+  test('mounts the Secret of each role as a directory that only the user of the pod reads', () => {
     for (const role of ROLES) {
       const spec = statefulSet(objects, role).spec!.template.spec!;
       expect(secretOf(spec)).toBe(`synod-${role}-tls`);

@@ -126,7 +126,7 @@ describe('what is wrong is said, and nothing is written', () => {
       'no folder',
       () => [join(root, 'nowhere'), ...whole().slice(1)],
       2,
-      'is not a folder: give the data directory of a stopped',
+      'is not a directory: give the data directory of a stopped',
     ],
     [
       'a folder without a store',
@@ -160,13 +160,13 @@ describe('what is wrong is said, and nothing is written', () => {
       'the folder itself as the target',
       () => [source, '--into', source, '--cluster', 'x', '--yes'],
       2,
-      "is in the learner's folder",
+      "is in the learner's directory",
     ],
     [
-      'a target in the folder',
+      'a target in the directory',
       () => [source, '--into', `${source}/./new`, '--cluster', 'x', '--yes'],
       2,
-      "is in the learner's folder",
+      "is in the learner's directory",
     ],
   ];
   test.each(cases)('%s', async (_, args, code, text) => {
@@ -353,7 +353,7 @@ describe('a restore', () => {
     await store.close();
   });
 
-  test('reads a folder that is mounted read-only, unless its learner runs', async () => {
+  test('reads a directory that is mounted read-only, unless its learner runs', async () => {
     const mounted = join(root, 'mounted');
     mkdirSync(mounted);
     if (spawnSync('mount', ['--bind', '-o', 'ro', source, mounted]).status !== 0) {

@@ -1,6 +1,6 @@
 /**
  * Goal: an acceptor whose disk is another's, older than it was or damaged does not take part, says why, ends with the code that
- * tells a supervisor not to try again, and changes nothing (R5, R6). Method: the folder of a stopped acceptor is exchanged, the
+ * tells a supervisor not to try again, and changes nothing (R5, R6). Method: the directory of a stopped acceptor is exchanged, the
  * acceptor run to its end; then the right folder is put back, and it must start. That is each refusal's control. With an empty disk it
  * waits as a standby instead (R17).
  */
@@ -85,7 +85,7 @@ async function expectItGoesOn(...ids: number[]): Promise<void> {
   await write();
 }
 
-test('an acceptor whose folder is empty does not speak, and says how to replace its disk', async () => {
+test('an acceptor whose directory is empty does not speak, and says how to replace its disk', async () => {
   await write();
   await harness.end('acceptor', 1, 'SIGTERM');
   await write();
@@ -119,7 +119,7 @@ test('status says that an empty acceptor cannot be replaced while there is no qu
 });
 
 describe('an acceptor refuses to speak, and ends with the code for it,', () => {
-  test('when its folder is an older copy', async () => {
+  test('when its directory is an older copy', async () => {
     const old = join(harness.folder, 'older-copy');
     await harness.end('acceptor', 2, 'SIGTERM');
     cpSync(folderOf(2), old, { recursive: true, filter: (path) => !path.endsWith('.sock') });
@@ -182,7 +182,7 @@ describe('an acceptor refuses to speak, and ends with the code for it,', () => {
     expect(verified.code).toBe(5);
   });
 
-  test('when another process uses its folder, which goes on undisturbed', async () => {
+  test('when another process uses its directory, which goes on undisturbed', async () => {
     const elsewhere = { grpc: '127.0.0.1:0', http: '127.0.0.1:0' };
     const { code, out, err } = await harness.run('acceptor', 1, elsewhere);
     expect(out + err).toMatch(/another process uses the data directory .*acceptor-1; stop it first/);

@@ -1,6 +1,6 @@
 /**
  * Goal: a caller without a credential is a client and sees nothing of a store's login, while the cluster's owner needs no flag. Method: real
- * processes, and synodctl as the owner in another folder, and as somebody who cannot read the owner's notes.
+ * processes, and synodctl as the owner in another directory, and as somebody who cannot read the owner's notes.
  */
 import { spawnSync } from 'node:child_process';
 import { join } from 'node:path';

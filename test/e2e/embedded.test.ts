@@ -88,7 +88,7 @@ describe('in memory', () => {
     expect(() => one.connect()).toThrow('the cluster is closed');
   });
 
-  test('a CommonJS program hears nothing of it, keeps its signals and its folder, and ends after close, also amid faults', async () => {
+  test('a CommonJS program hears nothing of it, keeps its signals and its directory, and ends after close, also amid faults', async () => {
     const cwd = newFolder();
     const program = `
       const own = require('node:module').createRequire(${JSON.stringify(join(ROOT, 'package.json'))});
@@ -142,7 +142,7 @@ test('the end of a disk in memory also frees files that were removed just before
 });
 
 describe('on disk', () => {
-  test('a start in the same folder has everything, and a member whose file is removed stops alone', async () => {
+  test('a start in the same directory has everything, and a member whose file is removed stops alone', async () => {
     const data = join(newFolder(), 'not', 'there');
     const first = await start({ data, acceptors: 4, proposers: 1 });
     const before = first.connect(PATIENT);
@@ -173,7 +173,7 @@ describe('on disk', () => {
     expect((await after.store.get('colour'))?.text).toBe('blue');
   });
 
-  test('an acceptor whose folder is lost is replaced at the next start, and a log function that throws stops nobody', async () => {
+  test('an acceptor whose directory is lost is replaced at the next start, and a log function that throws stops nobody', async () => {
     const data = newFolder();
     const errors: Error[] = [];
     let lines = 0;
@@ -197,7 +197,7 @@ describe('on disk', () => {
     expect(openFiles().filter((path) => path.startsWith(data))).toEqual([]);
   });
 
-  test('a folder that was replaced is refused without a wait', async () => {
+  test('a directory that was replaced is refused without a wait', async () => {
     const [data, aside] = [newFolder(), newFolder()];
     const [place, old] = [join(data, 'acceptor-3'), join(aside, 'old')];
     await (await start({ data, ...SMALL })).close();
@@ -207,7 +207,7 @@ describe('on disk', () => {
     renameSync(old, place);
     await expect(startCluster({ data, ...SMALL })).rejects.toMatchObject({
       code: 'FAILED_PRECONDITION',
-      message: expect.stringContaining('the folder of acceptor-3 cannot come back'),
+      message: expect.stringContaining('the directory of acceptor-3 cannot come back'),
     });
     renameSync(place, old);
     await start({ data, ...SMALL });
@@ -245,7 +245,7 @@ describe('on disk', () => {
     expect((await later.connect(PATIENT).store.get('colour'))?.text).toBe('blue');
   });
 
-  test('a log whose module is gone does not keep the cluster from starting after a learner has lost its folder', async () => {
+  test('a log whose module is gone does not keep the cluster from starting after a learner has lost its directory', async () => {
     const [data, machines] = [newFolder(), join(ROOT, 'docs/examples/seats.mjs')];
     const first = await start({ data, proposers: 1, machines });
     await untilKnown(() => first.connect(PATIENT).store.put('colour', 'blue'));
@@ -276,14 +276,16 @@ describe('on disk', () => {
     await first.close();
     writeFileSync(join(data, 'acceptor-2', 'roster'), 'damaged');
     const message = await startCluster({ data, ...SMALL }).then(String, String);
-    expect(message).toMatch(/acceptor-2 cannot start: .*roster.*move that acceptor's folder away.*if more than half/s);
+    expect(message).toMatch(
+      /acceptor-2 cannot start: .*roster.*move that acceptor's directory away.*if more than half/s,
+    );
     expect(message).not.toMatch(/synodctl acceptor|this data directory|others go on/);
     rmSync(join(data, 'acceptor-2'), { recursive: true });
     const later = await start({ data, ...SMALL });
     expect((await later.connect(PATIENT).store.get('colour'))?.text).toBe('blue');
   });
 
-  test('a quorum is known to be lost although a failed start has made an empty folder', async () => {
+  test('a quorum is known to be lost although a failed start has made an empty directory', async () => {
     const data = newFolder();
     await (await start({ data, ...SMALL })).close();
     rmSync(join(data, 'acceptor-1'), { recursive: true });
@@ -348,7 +350,7 @@ describe('on disk', () => {
     expect(warned.mock.calls).toContainEqual([expect.stringContaining('all values of log "gone".'), 'SynodWarning']);
   });
 
-  test('a folder of something else is refused', async () => {
+  test('a directory of something else is refused', async () => {
     const data = newFolder();
     mkdirSync(join(data, 'acceptor-1'));
     writeFileSync(join(data, 'acceptor-1', 'identity.json'), '{}');

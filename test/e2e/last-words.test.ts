@@ -1,7 +1,7 @@
 /**
  * Goal: a role that must not run (the volume of another cluster, an empty one, an id that is taken, quorums that are not safe, a wrong list) ends
  * with code 78, its last line says what is wrong, so that a supervisor that shows only the end shows that, and its volume stays as it
- * was. Method: real processes on the folders of a real cluster that runs.
+ * was. Method: real processes on the directories of a real cluster that runs.
  */
 import { createHash } from 'node:crypto';
 import { cpSync, mkdirSync, readFileSync, readdirSync, rmSync } from 'node:fs';

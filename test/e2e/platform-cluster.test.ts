@@ -57,7 +57,7 @@ async function start(options: Partial<ClusterOptions> = {}): Promise<Cluster> {
 }
 
 describe('a quorum system', () => {
-  test('is given to every role, kept with the folder, and another one is refused by it', async () => {
+  test('is given to every role, kept with the directory, and another one is refused by it', async () => {
     const cluster = await start({ acceptors: 4, proposers: 1, learners: 1, quorum: 'sizes:3,2' });
     for (const role of ['acceptor-4', 'proposer-1', 'learner-1'])
       expect(journal().find((line) => line.startsWith(`${role} started`))).toContain('--quorum sizes:3,2');
@@ -227,7 +227,7 @@ describe('what a start refuses, writing nothing', () => {
     await expect(start({ portBase: 41_010 })).rejects.toThrow('must be a multiple of 20, such as 41020, not 41010');
   });
 
-  test('a folder that another supervisor uses, but not one whose supervisor is gone', async () => {
+  test('a directory that another supervisor uses, but not one whose supervisor is gone', async () => {
     const first = await start();
     await expect(start()).rejects.toThrow(`This cluster already runs (process ${process.pid}`);
     // Also on the same ports: that they are in use is not what is wrong.
@@ -269,7 +269,7 @@ describe('a running cluster', () => {
     expect(lines.join('\n')).toMatch(/learner 2 now has pid \d+/);
   });
 
-  test.each(['gone', 'replaced'])('does not restart an acceptor once its folder is %s', async (how) => {
+  test.each(['gone', 'replaced'])('does not restart an acceptor once its directory is %s', async (how) => {
     const cluster = await start();
     const before = cluster.pid('acceptor', 1);
     // Negative control: the folder is there.

@@ -1,5 +1,5 @@
 /**
- * Goal: after the loss of all acceptors a new cluster goes on from one learner's folder: old values stay, retries of old proposals
+ * Goal: after the loss of all acceptors a new cluster goes on from one learner's directory: old values stay, retries of old proposals
  * get their first answers, new values take the next slots, and no disk but the restored ones comes in (R5, R10, R12). Method: a real
  * cluster that is killed and whose acceptors' folders are removed; synodctl; a cluster on what that made. Controls: an empty disk in
  * the place of a restored one, and acceptors without the ends of the learner, which decide slots anew.

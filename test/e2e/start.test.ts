@@ -105,7 +105,7 @@ describe('a start that cannot work says why in one sentence and changes nothing:
     }
   });
 
-  test('a folder that holds other things', async () => {
+  test('a directory that holds other things', async () => {
     const foreign = join(folder, 'foreign');
     mkdirSync(foreign);
     writeFileSync(join(foreign, 'letter.txt'), 'dear');
@@ -117,9 +117,9 @@ describe('a start that cannot work says why in one sentence and changes nothing:
     expect(readdirSync(foreign)).toEqual(['letter.txt']);
   });
 
-  test('a folder that cannot be made', async () => {
+  test('a directory that cannot be made', async () => {
     const ended = await runToEnd([...SCRIPT, '--data', '/proc/synod', '--port-base', String(portBase)]);
-    expectRefused(ended, /The folder \/proc\/synod \(--data\) cannot be used: /);
+    expectRefused(ended, /The directory \/proc\/synod \(--data\) cannot be used: /);
   });
 
   test('another number of acceptors than the folder was made with', async () => {

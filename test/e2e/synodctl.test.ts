@@ -159,7 +159,7 @@ describe('bad input', () => {
     ['a negative slot', ['log', '--from', '-1'], 2, /--from must be a whole number from 0 on, not "-1"/],
     ['an unknown command', ['propsoe', 'v'], 2, /unknown command 'propsoe'/],
     ['a folder without a journal', ['journal', 'verify', '.'], 1, /holds no journal/],
-    ['no folder at all', ['journal', 'verify', 'no-such-folder'], 2, /no-such-folder is not a folder/],
+    ['no folder at all', ['journal', 'verify', 'no-such-folder'], 2, /no-such-folder is not a directory/],
     ['a proposer that there is not', ['leader', 'move', 'moved', '9'], 1, /9.*outcome none/s],
   ];
 

@@ -146,7 +146,7 @@ test('a cluster from learners needs one of each group, and keeps a store whose g
     const folders = ids.map((id) => join(old, `learner-${id}`)).join(',');
     return offline('cluster', 'restore', folders, '--into', into, '--cluster', 'new', '--yes');
   };
-  expect((await restore(1)).err).toMatch(/no given folder holds .*store shop \(group large\)/);
+  expect((await restore(1)).err).toMatch(/no given directory holds .*store shop \(group large\)/);
   expect(existsSync(into)).toBe(false);
   expect(await restore(1, 3)).toMatchObject({ code: 0, out: expect.stringContaining('store move NAME default') });
   await startRestored(into, ['default', 'default']);

@@ -273,7 +273,7 @@ test('a switch file that is left over, or cannot be made, is refused before anyt
   writeFileSync(file, '');
   for (const [why, ...args] of [
     ['is there already', '--follow', '--switch-file', file],
-    ['a folder that can be written', '--follow', '--switch-file', join(folder.path, 'none', 'switch')],
+    ['a directory that can be written', '--follow', '--switch-file', join(folder.path, 'none', 'switch')],
     ['need --follow', '--switch-file', file],
   ])
     expect(await synodctl(store.address, ['import', '--from', source.address, ...args])).toMatchObject({

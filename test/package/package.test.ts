@@ -1,6 +1,6 @@
 /**
  * Goal: the package works in a project that has never seen this repository, by `npm pack` in a fresh clone or from a git URL.
- * Method: it is installed into empty folders, with its dependencies from the registry. Programs there use it against a cluster that its own
+ * Method: it is installed into empty directories, with its dependencies from the registry. Programs there use it against a cluster that its own
  * `synod start` runs: the workers of the manual, bundles, and every example of the reference.
  */
 import { spawn, spawnSync } from 'node:child_process';

@@ -1,6 +1,6 @@
 /**
  * Goal: commands that 0.2.0 chose and did not bring to a learner's disk have the same results in this build, whatever their version.
- * Method: real processes on a copy of a folder that was killed under load, against what 0.2.0 itself made of it (make.ts).
+ * Method: real processes on a copy of a directory that was killed under load, against what 0.2.0 itself made of it (make.ts).
  */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';

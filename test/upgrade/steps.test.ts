@@ -1,4 +1,4 @@
-/** Goal: the upgrade steps of CHANGELOG.md for `npm start` work as written. Method: that script and synodctl, on the folders of both releases. */
+/** Goal: the upgrade steps of CHANGELOG.md for `npm start` work as written. Method: that script and synodctl, on the directories of both releases. */
 import { execFileSync } from 'node:child_process';
 import { rmSync } from 'node:fs';
 import { describe, expect, test } from '@jest/globals';
@@ -9,7 +9,7 @@ import { released } from '../support/released.ts';
 /** Both releases ran two learners, and a folder keeps its number. */
 const MEMBERS = 7;
 
-describe.each(['0.1.0.tgz', '0.2.0-killed.tgz'])('the folder %s', (archive) => {
+describe.each(['0.1.0.tgz', '0.2.0-killed.tgz'])('the directory %s', (archive) => {
   test('starts with no new flag, and then with TLS, which it never had', async () => {
     rmSync(data, { recursive: true, force: true });
     execFileSync('tar', ['-xzf', released(archive), '--no-same-owner', '-C', folder]);

@@ -134,7 +134,7 @@ async function expectWrittenLogs(cluster: Cluster, learner: number): Promise<voi
 
 beforeAll(built);
 
-describe('the folder of 0.1.0', () => {
+describe('the directory of 0.1.0', () => {
   let folder: Folder;
   let cluster: Cluster;
   beforeAll(async () => {
@@ -156,7 +156,7 @@ describe('the folder of 0.1.0', () => {
   });
 });
 
-describe('the folder of 0.2.0', () => {
+describe('the directory of 0.2.0', () => {
   const LEASE = String(0x1643bb873eb95db9n);
   let release: () => void;
   let folder: Folder;

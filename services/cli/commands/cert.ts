@@ -195,7 +195,7 @@ function readAuthority(keys: KeyDirectory): { domain: string; authority: X509Cer
   if (!existsSync(caFile))
     throw new SynodError(
       'NOT_FOUND',
-      `there is no ${caFile}: give the folder of the authority with --dir (data/tls for npm start), or make one with synodctl cert init`,
+      `there is no ${caFile}: give the directory of the authority with --dir (data/tls for npm start), or make one with synodctl cert init`,
     );
   const [authority] = certificatesIn(caFile);
   const domain = clusterOf(authority);
@@ -211,12 +211,15 @@ function serialOf(file: string, caFile: string): string {
   if (certificate.ca)
     throw new UsageError(`${file} is the certificate of an authority, which cannot be revoked: replace it instead`);
   if (!certificatesIn(caFile).some((authority) => isSignedBy(certificate, authority)))
-    throw new SynodError('FAILED_PRECONDITION', `${file} is not signed by ${caFile}: give the folder of its authority`);
+    throw new SynodError(
+      'FAILED_PRECONDITION',
+      `${file} is not signed by ${caFile}: give the directory of its authority`,
+    );
   return certificate.serialNumber;
 }
 
 function openKeys({ dir }: { readonly dir?: string }): KeyDirectory {
-  if (dir === undefined || dir === '') throw new UsageError('--dir DIR is needed: the folder of the authority');
+  if (dir === undefined || dir === '') throw new UsageError('--dir DIR is needed: the directory of the authority');
   return ClusterDirectory.openKeys(dir);
 }
 

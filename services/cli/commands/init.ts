@@ -169,7 +169,7 @@ function learnerWarnings(site: Site): string[] {
 async function openSite(options: FlagsOf<typeof INIT_SYNTAX>, { env }: Io): Promise<Site> {
   const { dir = '', secret = '', restored } = options;
   if ((dir === '') === (secret === ''))
-    throw new UsageError('give either --dir DIR, the folder for the record and the keys, or on Kubernetes --secret');
+    throw new UsageError('give either --dir DIR, the directory for the record and the keys, or on Kubernetes --secret');
   const common = {
     hosts: normalizeHosts(options.hosts?.split(',').map((each) => each.trim()) ?? []),
     console: `${options.console}/console`,

@@ -223,7 +223,7 @@ export async function dump(directory: string, output: Output): Promise<number> {
 function open(directory: string): Disk {
   if (!existsSync(directory) || !statSync(directory).isDirectory())
     throw new UsageError(
-      `${directory} is not a folder: give the data directory of an acceptor, such as data/acceptor-1`,
+      `${directory} is not a directory: give the data directory of an acceptor, such as data/acceptor-1`,
     );
   const inner = join(directory, 'journal');
   return readDirectoryDisk(existsSync(join(inner, 'identity.json')) ? inner : directory);

@@ -46,7 +46,7 @@ export async function parseSwitch({
   if (existsSync(file))
     throw new UsageError(`${file} is there already, and would mean a switch: remove it, or give another --switch-file`);
   await access(dirname(file), constants.W_OK).catch((error: unknown) => {
-    throw new UsageError(`--switch-file ${file} must be in a folder that can be written: ${messageOf(error)}`);
+    throw new UsageError(`--switch-file ${file} must be in a directory that can be written: ${messageOf(error)}`);
   });
   return { file, quietMs };
 }

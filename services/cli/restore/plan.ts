@@ -30,7 +30,7 @@ const LOCK = /^lock\.[0-9a-f]+\.sock$/;
 /** Throws UsageError for a missing or malformed flag, and INVALID_ARGUMENT for an unsafe quorum system. */
 export function parsePlan(options: RestoreFlags): Plan {
   const { into, cluster: given } = options;
-  if (into === undefined) throw new UsageError('--into DIR is needed: the folder for the data of the new cluster');
+  if (into === undefined) throw new UsageError('--into DIR is needed: the directory for the data of the new cluster');
   if (given === undefined)
     throw new UsageError(
       '--cluster ID is needed: the id of the new cluster, which must never have been used, or new to have one drawn',
@@ -75,7 +75,7 @@ export function requireEmpty(plan: Plan, learner: number): void {
     const what = names.slice(0, 3).join(', ');
     throw new SynodError(
       'FAILED_PRECONDITION',
-      `${directory} is not empty (${what}): give a folder that does not exist yet, or is empty, with --into`,
+      `${directory} is not empty (${what}): give a directory that does not exist yet, or is empty, with --into`,
     );
   };
   for (const name of namesIn(plan.into)) requireComplete(join(plan.into, name));
@@ -89,6 +89,7 @@ export function requireEmpty(plan: Plan, learner: number): void {
 
 function namesIn(directory: string): string[] {
   if (!existsSync(directory)) return [];
-  if (!statSync(directory).isDirectory()) throw new SynodError('FAILED_PRECONDITION', `${directory} is not a folder`);
+  if (!statSync(directory).isDirectory())
+    throw new SynodError('FAILED_PRECONDITION', `${directory} is not a directory`);
   return readdirSync(directory).filter((name) => !isSystemFile(name) && !LOCK.test(name));
 }

@@ -27,7 +27,7 @@ import { disputedIn, lockLearnerDirectory } from './source.ts';
 import { saveRecords } from '../store/snapshot-file.ts';
 import type { Output } from '../output.ts';
 
-const REMEDY = 'Nothing can be salvaged from it: try the folder of another learner';
+const REMEDY = 'Nothing can be salvaged from it: try the directory of another learner';
 
 interface Report extends Pick<Salvaged, 'revision' | 'saved' | 'skipped' | 'damagedRows' | 'isWhole' | 'auth'> {
   /** The learner that owns the directory; null if its identity is lost. */
@@ -54,7 +54,7 @@ export async function salvageStore(
   // Never overwrite a file: it may be the last good snapshot, with data that the salvaged one lacks.
   if (existsSync(file)) throw new UsageError(`${file} exists: give the name of a new file`);
   if (resolve(file).startsWith(`${resolve(directory)}${sep}`))
-    throw new UsageError(`${file} is in the learner's folder, which is not to change`);
+    throw new UsageError(`${file} is in the learner's directory, which is not to change`);
   const undo = (parts: readonly string[]): string | undefined => {
     for (const part of parts) rmSync(part, { force: true });
     return existsSync(file) ? `the writing of ${file}` : undefined;
@@ -76,7 +76,7 @@ async function salvage(directory: string, log: string, file: string, io: Io): Pr
     if (!disk.hasChecksums)
       throw new SynodError(
         'FAILED_PRECONDITION',
-        `Synod 0.1.0 made ${directory} without checksums, so its damaged rows cannot be told from sound ones: try the folder of another learner`,
+        `Synod 0.1.0 made ${directory} without checksums, so its damaged rows cannot be told from sound ones: try the directory of another learner`,
       );
     const [rows, unnamed] = [new Rows(disk), [] as number[]];
     const all = new LogNumbers(rows).readLogs(CHECKPOINT_SPACING.slots, (number) => unnamed.push(number));
@@ -87,7 +87,7 @@ async function salvage(directory: string, log: string, file: string, io: Io): Pr
       const isDamaged = unnamed.length > 0;
       throw new SynodError(
         'NOT_FOUND',
-        `${directory} holds no log "${log}"${isDamaged ? ', or its progress is damaged: try the folder of another learner' : ''}. The numbers of its other stores: ${others.join(', ') || 'none'}. Only the learners of its group hold a store`,
+        `${directory} holds no log "${log}"${isDamaged ? ', or its progress is damaged: try the directory of another learner' : ''}. The numbers of its other stores: ${others.join(', ') || 'none'}. Only the learners of its group hold a store`,
       );
     }
     const found = entry.sum.version === STORE_SUM ? new Salvage(disk, entry) : new OldSalvage(disk, entry);
@@ -119,7 +119,7 @@ function linesOf(report: Report): string[] {
   const { from, file, bytes, log, next, revision, saved, skipped, auth } = report;
   const counts = `${countText(saved.keys, 'key')}, ${countText(saved.leases, 'lease')}, ${countText(saved.users, 'user')} and ${countText(saved.roles, 'role')}`;
   const lines = [
-    ...(from === null ? [] : [`The folder is that of learner ${from.learner} of cluster ${from.cluster}.`]),
+    ...(from === null ? [] : [`The directory is that of learner ${from.learner} of cluster ${from.cluster}.`]),
     `${file} holds ${counts} of log "${log}": ${bytesText(bytes)}`,
     `They are as of revision ${revision}, from the slots below ${next}. What this learner had not saved is missing: later values, deletions and changes of rights. Another learner may be further.`,
     ...skipped.map(({ kind, name, why }) => `SKIPPED: ${kind} ${name}: ${why}`),

@@ -60,7 +60,7 @@ export async function restoreCluster(
     plan !== undefined &&
     directories.some((each) => `${resolve(plan.into)}${sep}`.startsWith(`${resolve(each)}${sep}`))
   )
-    throw new UsageError(`--into ${plan.into} is in the learner's folder, which is not to change`);
+    throw new UsageError(`--into ${plan.into} is in the learner's directory, which is not to change`);
   if (io.runInChild !== undefined)
     return superviseChild(io.runInChild(), io, { directories, remedy: remedyOf(options), undo: undoCluster });
   const source = await openSource(directories, options);
@@ -121,7 +121,7 @@ function refuseAbsent({ uncovered, ends }: Source): void {
   const flags = absent.map(({ log }) => `--without ${shellName(log)}`).join(' ');
   throw new SynodError(
     'FAILED_PRECONDITION',
-    `no given folder holds ${stores}. Give the folder of one learner of each group, as DIR,DIR; or give up those keys: ${flags}`,
+    `no given directory holds ${stores}. Give the directory of one learner of each group, as DIR,DIR; or give up those keys: ${flags}`,
   );
 }
 
@@ -235,7 +235,7 @@ function missing({ cluster }: Plan, { without = [], relistStores }: RestoreFlags
     '- The outcome of every proposal that was under way when the old cluster ended is unknown. A retry under its old id is answered',
     '  from these slots if it is there, and otherwise takes effect anew.',
     `- The stores named above skip at least ${SKIPPED_REVISIONS.toLocaleString('en-US')} revisions, in two more slots, so that no revision or fencing token comes twice.`,
-    `  Only the clock puts them above those of an earlier restore from this folder, so check it: it says ${new Date().toISOString()}.`,
+    `  Only the clock puts them above those of an earlier restore from this directory, so check it: it says ${new Date().toISOString()}.`,
     '  Earlier revisions count as compacted. Locks that were taken in lost slots are gone: restart the programs that hold locks.',
     '- A subscriber that starts from a saved slot beyond the end of its log is refused, but only until new values have reached',
     '  that slot. Before anything is written, set back the slots that subscribers have saved to these ends.',
@@ -264,14 +264,14 @@ export function next(plan: Plan, learner: number): string[] {
   return [
     `${into} holds the data of cluster ${cluster}: acceptors ${acceptors.join(', ')} and learner ${learner}.`,
     `Next: synodctl init --dir DIR --restored ${shellText(into)} --no-wait, with the old cluster's directory, so that clients keep`,
-    'their certificates. Then copy these folders to their machines: docs/run/backup.md has the commands.',
+    'their certificates. Then copy these directories to their machines: docs/run/backup.md has the commands.',
     ...(isLocal(plan, learner)
       ? [
           `Or, on this machine alone: ${local}`,
-          'If that cluster used TLS, copy its folder tls into the new one, and add --tls.',
+          'If that cluster used TLS, copy its directory tls into the new one, and add --tls.',
         ]
       : []),
-    'All of these acceptors must be there at the first start, each with its folder. Other learners start with empty folders, and',
+    'All of these acceptors must be there at the first start, each with its directory. Other learners start with empty directories, and',
     'take everything from this one: it is the only copy until they have.',
   ];
 }

@@ -201,7 +201,7 @@ function findHead(rows: Iterable<FoundRow>): Head {
   const [generation = 1, other] = generations;
   if (other === undefined) return { ...newHead(), generation, revision: Infinity, compacted: Infinity };
   const text = 'this store holds two states, because of an install, and the row that says which one counts is damaged';
-  throw new SynodError('DATA_LOSS', `${text}: try the folder of another learner`, 'none');
+  throw new SynodError('DATA_LOSS', `${text}: try the directory of another learner`, 'none');
 }
 
 function decodeClaim(place: Place, row: Uint8Array): DamagedEvent['claim'] {

@@ -169,7 +169,7 @@ function requireOneCluster(first: Opened, all: readonly Opened[]): void {
 export async function lockLearnerDirectory(directory: string): ReturnType<typeof lockToRead> {
   if (!existsSync(directory) || !statSync(directory).isDirectory())
     throw new UsageError(
-      `${directory} is not a folder: give the data directory of a stopped learner, such as data/learner-1`,
+      `${directory} is not a directory: give the data directory of a stopped learner, such as data/learner-1`,
     );
   requireComplete(directory);
   // Check before locking, because the lock would create a file in a directory that may not belong to Synod.

@@ -172,7 +172,7 @@ export async function resolveTarget(path: string): Promise<string> {
   }
   if (typeof there !== 'object') return path;
   if (!there.isFile())
-    throw new UsageError(`${path} is a folder, a device or a pipe: a snapshot is saved whole, so it needs a file`);
+    throw new UsageError(`${path} is a directory, a device or a pipe: a snapshot is saved whole, so it needs a file`);
   return realpath(path);
 }
 
@@ -317,7 +317,7 @@ async function openToRead(path: string): Promise<FileHandle> {
     throw new UsageError(`${path} is a data directory of etcd: give its file ${database}, with --skip-hash-check`);
   if (!found.isFile())
     throw new UsageError(
-      `${path} is a folder, a device or a pipe: a snapshot is checked before it is restored, so it must be a file`,
+      `${path} is a directory, a device or a pipe: a snapshot is checked before it is restored, so it must be a file`,
     );
   return open(path).catch(unreadable);
 }

@@ -369,7 +369,7 @@ export class Agreement {
       kind: 'diverged',
       text:
         `${text}. No majority of the ${all} learners has one state (a recent copy counts with its source), so nobody can say which is right. Read the log at each of them to ` +
-        'find out (synodctl log --local); then stop the one that is wrong, move its data folder away and start it: it takes all logs from the others. This does not ' +
+        'find out (synodctl log --local); then stop the one that is wrong, move its data directory away and start it: it takes all logs from the others. This does not ' +
         'help where a state machine of yours comes to different results at each learner: continue in another log, with a module that does not',
     };
   }

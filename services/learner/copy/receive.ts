@@ -140,7 +140,7 @@ function* untilStopping(node: ReceivingNode, steps: Generator<void, void>): Gene
 
 function noSpaceError(log: string, isBesideOwn: boolean): SynodError {
   const text = isBesideOwn
-    ? `a copy of log "${log}" does not fit beside the old one on this learner's disk. Give the disk more space; or check that the other learners are ready, stop this one, move its data folder off the disk and start it`
+    ? `a copy of log "${log}" does not fit beside the old one on this learner's disk. Give the disk more space; or check that the other learners are ready, stop this one, move its data directory off the disk and start it`
     : `a copy of log "${log}" does not fit on this learner's disk: give the disk more space`;
   return new SynodError('RESOURCE_EXHAUSTED', text);
 }

@@ -30,7 +30,7 @@ export function provideRecord(directory: string | undefined, options: ClusterOpt
     if ((options[name] ?? local[name]) !== local[name])
       throw new SynodError(
         'FAILED_PRECONDITION',
-        `the cluster in ${directory} has ${local[name]} ${name}, and the option ${name} is ${String(options[name])}: leave the option out, or choose another folder (data)`,
+        `the cluster in ${directory} has ${local[name]} ${name}, and the option ${name} is ${String(options[name])}: leave the option out, or choose another directory (data)`,
       );
   if (record.isFinished === true) requireData(directory, local);
   establishRecord(directory, record);
@@ -51,7 +51,7 @@ function requireData(directory: string, { acceptors, learners }: LocalRecord['lo
   if (lostAcceptors.length * 2 < acceptors && lostLearners.length < learners) return;
   const restore =
     lostLearners.length < learners
-      ? 'If they are gone, a learner\'s folder can make a new cluster: see "After losing a majority" in docs/run/backup.md. '
+      ? 'If they are gone, a learner\'s directory can make a new cluster: see "After losing a majority" in docs/run/backup.md. '
       : '';
   // Look for a learner's directory beyond the configured count. A restore creates one if it was made from a learner
   // with a high id.
@@ -59,10 +59,10 @@ function requireData(directory: string, { acceptors, learners }: LocalRecord['lo
   const further =
     unused === undefined
       ? ''
-      : `The folder ${unused} is not in use, because "learners" in ${RECORD_FILE} is ${learners}. `;
+      : `The directory ${unused} is not in use, because "learners" in ${RECORD_FILE} is ${learners}. `;
   throw new SynodError(
     'FAILED_PRECONDITION',
-    `the cluster in ${directory} has lost the data of ${[...lostAcceptors, ...lostLearners].join(', ')}: it needs the folders of more than half of its acceptors and of one learner. Put them back. ${further}${restore}Deleting the whole folder begins an empty cluster, and loses what the members still hold`,
+    `the cluster in ${directory} has lost the data of ${[...lostAcceptors, ...lostLearners].join(', ')}: it needs the directories of more than half of its acceptors and of one learner. Put them back. ${further}${restore}Deleting the whole directory begins an empty cluster, and loses what the members still hold`,
   );
 }
 

@@ -190,7 +190,7 @@ export class Members {
     if (replaced === undefined) return;
     throw new SynodError(
       'FAILED_PRECONDITION',
-      `the folder of ${replaced.name} cannot come back, because an earlier start has replaced it. Move it away. Put back the folder that took its place if you have it; otherwise the next start makes a new one`,
+      `the directory of ${replaced.name} cannot come back, because an earlier start has replaced it. Move it away. Put back the directory that took its place if you have it; otherwise the next start makes a new one`,
     );
   }
 
@@ -224,11 +224,11 @@ function readyOptions(readyMsMax: number): ReadyOptions {
 function explainFileError(error: unknown, data: string | undefined): unknown {
   const path = error instanceof SynodError ? undefined : (error as NodeJS.ErrnoException | undefined)?.path;
   if (data === undefined || path?.startsWith(data) !== true) return error;
-  return directoryError(`the cluster cannot use its folder ${data}`, error, data);
+  return directoryError(`the cluster cannot use its directory ${data}`, error, data);
 }
 
 const MOVE_DIRECTORY =
-  "To replace the disk, move that acceptor's folder away, and keep it until the cluster runs again.";
+  "To replace the disk, move that acceptor's directory away, and keep it until the cluster runs again.";
 
 /**
  * Adapts the error of an acceptor that refuses to run to an embedded cluster. Its usual advice assumes that the other
@@ -238,9 +238,9 @@ function withEmbeddedAdvice(error: unknown, data: string | undefined): unknown {
   if (data === undefined || !(error instanceof SynodError)) return error;
   const cause = error.message.replaceAll(REPLACE_DISK, MOVE_DIRECTORY).replace(/\.$/, '');
   const way =
-    `In an embedded cluster, each acceptor has its own folder in ${data}, and nothing runs now. The next start replaces an acceptor ` +
-    'whose folder was moved away, without synodctl, if more than half of the acceptors still have their data. Otherwise put the folders ' +
-    'back, and see "After losing a majority" in docs/run/backup.md. A folder that an earlier start has replaced cannot come back: move it away';
+    `In an embedded cluster, each acceptor has its own directory in ${data}, and nothing runs now. The next start replaces an acceptor ` +
+    'whose directory was moved away, without synodctl, if more than half of the acceptors still have their data. Otherwise put the directories ' +
+    'back, and see "After losing a majority" in docs/run/backup.md. A directory that an earlier start has replaced cannot come back: move it away';
   return new SynodError(error.code, `${cause}. ${way}`, error.outcome, error);
 }
 

@@ -97,7 +97,7 @@ function read(authority: Pair): Signer {
 function whyNot({ certificate, key }: Signer, domain: string): string | undefined {
   if (!certificate.ca) return 'its certificate is not that of an authority';
   if (!certificate.checkPrivateKey(key))
-    return 'its key does not belong to its certificate. If you replaced the authority, issue from its new folder';
+    return 'its key does not belong to its certificate. If you replaced the authority, issue from its new directory';
   if (key.asymmetricKeyDetails?.namedCurve !== 'prime256v1') return 'its key must be ECDSA P-256';
   const own = clusterOf(certificate);
   if (own === domain) return undefined;
@@ -114,7 +114,7 @@ function validityOf(authority: X509Certificate, now: Date, days: number | undefi
   if (until <= now)
     throw new SynodError(
       'FAILED_PRECONDITION',
-      `the authority expired on ${dayText(until)}: make another with synodctl cert init, in another folder`,
+      `the authority expired on ${dayText(until)}: make another with synodctl cert init, in another directory`,
     );
   if (days !== undefined && wanted > until.getTime())
     throw new SynodError(

@@ -22,7 +22,7 @@ export interface Words {
 
 /** Advice for after a start that has recreated the learners' data directories. */
 export const KEEP_FOLDERS =
-  "If a learner's folder was moved away, keep it: it may have the only copy. Keep the folder that has taken its place, too: it has what is written from now on";
+  "If a learner's directory was moved away, keep it: it may have the only copy. Keep the directory that has taken its place, too: it has what is written from now on";
 
 type Rendered = Pick<Finding<Reason>, 'reason' | 'member' | 'storeNames'>;
 

@@ -59,7 +59,7 @@ const DAMAGE_CODES = [-30_797, -30_796, -30_779];
 /** MDB_BAD_TXN: an earlier step of the transaction has failed, and LMDB does not report why. */
 const BAD_TXN = -30_782;
 const DAMAGE_HINT =
-  '. If this happens at every start although the disk has space and no limit on the size of files, data.mdb is damaged: check that another learner is ready, then move the data folder away';
+  '. If this happens at every start although the disk has space and no limit on the size of files, data.mdb is damaged: check that another learner is ready, then move the data directory away';
 
 export class LmdbDisk implements RowDisk {
   readonly #options: LmdbDiskOptions;

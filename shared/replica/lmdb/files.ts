@@ -78,7 +78,7 @@ export function requireReplicaIn(directory: string): void {
     const code = diskErrorCode(error);
     if (code === 'ENOENT' || code === 'ENOTDIR')
       throw new SynodError('NOT_FOUND', `${directory} holds no learner's replica: there is no data.mdb in it`);
-    const advice = code === 'EACCES' ? '. Run this as the owner of the folder' : '';
+    const advice = code === 'EACCES' ? '. Run this as the owner of the directory' : '';
     throw new SynodError('FAILED_PRECONDITION', `${directory} cannot be read: ${messageOf(error)}${advice}`);
   }
 }

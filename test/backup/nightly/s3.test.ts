@@ -45,7 +45,7 @@ import type { S3Server } from '../s3-server.ts';
 
   testTarget(open, PART_BYTES);
 
-  test('a prefix is a folder: what lies beside or below it is not listed', async () => {
+  test('a prefix is a directory: what lies beside or below it is not listed', async () => {
     for (const prefix of ['prod/', 'prod-2', 'prod/below'])
       await (await open(`${BUCKET}/${prefix}`)).put(`${prefix.length}.log`, [Buffer.from('abc')]);
     expect(await (await open(`${BUCKET}/prod`)).list()).toEqual([{ name: '5.log', bytes: 3 }]);

@@ -1,6 +1,6 @@
 /**
  * Goal: the Dockerfile makes an image in which every role starts with nothing but what it copies.
- * Method: its steps are done in a folder, its launcher is run from there. What a container engine does itself is read from the text.
+ * Method: its steps are done in a directory, its launcher is run from there. What a container engine does itself is read from the text.
  */
 import { spawnSync } from 'node:child_process';
 import { constants, existsSync, mkdtempSync, readdirSync, rmSync, statSync, symlinkSync } from 'node:fs';

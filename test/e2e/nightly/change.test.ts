@@ -1,6 +1,6 @@
 /**
  * Goal: an operator replaces, adds and removes acceptors with synodctl (R17), all other commands go on working, and `npm start` says what
- * to do about a folder that is gone. Method: real processes, and the commands as a person types them.
+ * to do about a directory that is gone. Method: real processes, and the commands as a person types them.
  */
 import { spawn } from 'node:child_process';
 import { mkdirSync, renameSync, rmSync } from 'node:fs';
@@ -185,7 +185,7 @@ test('npm start says what to do about a deleted folder, runs a further acceptor,
     const words = ((await says(text))[1] ?? '').replace(shellText(data), 'DATA').split(' ');
     return output(synodctl(claim.base, [...words.map((word) => (word === 'DATA' ? data : word)), '--yes']));
   };
-  // In one step: an acceptor that runs may make a new file while its folder is being emptied.
+  // In one step: an acceptor that runs may make a new file while its directory is being emptied.
   const lose = (id: number): void => {
     const lost = `${data}-lost-${id}`;
     renameSync(join(data, `acceptor-${id}`), lost);

@@ -8,7 +8,7 @@ import { data, portBase, ready, start } from '../../support/started.ts';
 jest.setTimeout(240_000);
 
 describe('npm start', () => {
-  test('says that values are missing if the folders of all learners are gone, and so does a read', async () => {
+  test('says that values are missing if the directories of all learners are gone, and so does a read', async () => {
     const first = start('--no-console');
     await ready(first);
     for (const args of [

@@ -29,7 +29,7 @@ type Command = readonly [string, ...string[]];
 
 interface Client {
   readonly tools: Tools;
-  /** Makes the program in a folder. Returns the command that runs it. */
+  /** Makes the program in a directory. Returns the command that runs it. */
   readonly prepare: (folder: string) => Command;
 }
 

@@ -19,7 +19,7 @@ export class Kubeadm {
   /** The API server that was started last. */
   server!: Daemon;
 
-  /** Makes the certificates in a folder. `port`: that of the API server. */
+  /** Makes the certificates in a directory. `port`: that of the API server. */
   constructor(folder: string, port: number) {
     this.#folder = folder;
     this.#port = port;

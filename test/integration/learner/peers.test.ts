@@ -218,7 +218,7 @@ test('a second process with the id of a learner that runs is refused, with both 
 });
 
 describe('a log that is damaged at every learner', () => {
-  /** Two learners have stopped the log; then the first starts on an empty folder. `reason`: of the stop at the second. */
+  /** Two learners have stopped the log; then the first starts on an empty directory. `reason`: of the stop at the second. */
   async function emptied(floor: number): Promise<{ learners: RunningLearner[]; reason: string | undefined }> {
     cluster = await LearnerCluster.start(2);
     const start = async (): Promise<RunningLearner[]> => [await cluster.startLearner(1), await cluster.startLearner(2)];
@@ -239,7 +239,7 @@ describe('a log that is damaged at every learner', () => {
     return { learners: [await cluster.startLearner(1), damaged[1]!], reason };
   }
 
-  test('goes on at all once one starts on an empty folder, if its floor is 0', async () => {
+  test('goes on at all once one starts on an empty directory, if its floor is 0', async () => {
     const { learners, reason } = await emptied(0);
     expect(reason).toContain('synodlogstopped');
     await until(() => learners.every(({ replica }) => [...replica.stopped()].length === 0));

@@ -1,6 +1,6 @@
 /**
  * Goal: every point of a backup is restored as it was, whatever happens to the follower; and what cannot be restored is
- * refused with its cause. Method: the real follower and the learner's real source of copies on data in memory, a folder
+ * refused with its cause. Method: the real follower and the learner's real source of copies on data in memory, a directory
  * as the target, and synodctl.
  */
 import { existsSync, mkdtempSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';

@@ -1,6 +1,6 @@
 /**
  * Goal: a backup that loses a file or runs out of space says so, and recovers by itself where it can.
- * Method: the real follower and reporter on a folder, whose capacity the test can limit.
+ * Method: the real follower and reporter on a directory, whose capacity the test can limit.
  */
 import { mkdtempSync, readdirSync, rmSync, statSync, truncateSync } from 'node:fs';
 import { tmpdir } from 'node:os';

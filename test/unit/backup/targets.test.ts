@@ -1,4 +1,4 @@
-/** A backup in a folder, in the clear and with a key. S3 is tried in test/backup/nightly. */
+/** A backup in a directory, in the clear and with a key. S3 is tried in test/backup/nightly. */
 import { randomBytes } from 'node:crypto';
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -25,7 +25,7 @@ const DIGITS = '0123456789abcdef'.repeat(4);
 const keyFile = fileWith(`${DIGITS}\n`);
 const error = (code: string, text: string): object => ({ code, message: expect.stringContaining(text) });
 
-describe('a folder', () => {
+describe('a directory', () => {
   testTarget(() => openTarget(newPath()), 1024 * 1024);
 
   test('and its files are private', async () => {

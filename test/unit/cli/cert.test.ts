@@ -1,6 +1,6 @@
 /**
  * Goal: certificates of `synodctl cert` prove who a member or a person is in TLS 1.3, no file is lost, and what is wrong is explained.
- * Method: command lines in this process on a folder of their own, and handshakes of node:tls on loopback.
+ * Method: command lines in this process on a directory of their own, and handshakes of node:tls on loopback.
  */
 import { X509Certificate, createHash } from 'node:crypto';
 import { once } from 'node:events';
@@ -220,7 +220,7 @@ describe('synodctl cert init', () => {
     expect(existsSync(dir)).toBe(false);
   });
 
-  test('explains a folder that cannot be made', async () => {
+  test('explains a directory that cannot be made', async () => {
     writeFileSync(join(folder, 'file'), '');
     const { code, err } = await cert('init', '--cluster', 'a', '--dir', join(folder, 'file', 'certs'));
     expect([code, err.join()]).toEqual([1, expect.stringMatching(/cannot be written: .*outcome none/)]);
@@ -274,7 +274,7 @@ describe('synodctl cert issue', () => {
 
   test('needs the authority, its own key, and files that are not those of something else', async () => {
     const issueAnn = async (): Promise<string> => (await cert('issue', 'client/ann', '--dir', dir)).err.join();
-    expect(await issueAnn()).toMatch(/there is no .*ca\.crt: give the folder of the authority/);
+    expect(await issueAnn()).toMatch(/there is no .*ca\.crt: give the directory of the authority/);
     await init();
     cpSync(join(dir, 'acceptor-1'), join(dir, 'client-ann'), { recursive: true });
     expect(await issueAnn()).toMatch(/client-ann is for acceptor\/1: move it away/);

@@ -80,7 +80,7 @@ describe('sorting', () => {
     );
   });
 
-  test('names a folder that cannot take its scratch file', () => {
+  test('names a directory that cannot take its scratch file', () => {
     const sorter = new Sorter(join(folder, 'missing'), { runBytes: 1, runs: 2 });
     expect(() => sorter.add('a', Buffer.of(1))).toThrow(/scratch file in .*missing: .*ENOENT/);
   });

@@ -1,6 +1,6 @@
 /**
  * Goal: `synodctl init` gives each holder its own files, changes nothing that is done, renews in time, and never gives an id to a second
- * cluster. Method: command lines in this process, on a folder of their own.
+ * cluster. Method: command lines in this process, on a directory of their own.
  */
 import { X509Certificate } from 'node:crypto';
 import { cpSync, mkdirSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
@@ -86,7 +86,7 @@ test('renews a certificate with less than 120 days left, with its hosts, and no 
   expect(facts('acceptor-1').until.getTime()).toBeGreaterThan(facts('acceptor-2').until.getTime());
 });
 
-test('hands on a setting of cluster.env and a revocation, and makes the folder of a new member', async () => {
+test('hands on a setting of cluster.env and a revocation, and makes the directory of a new member', async () => {
   await init(...LISTS);
   writeFileSync(pathOf('cluster.env'), `${read('cluster.env')}SYNOD_LOG_LEVEL=debug\n`);
   await ctl('cert', 'revoke', 'client/app', '--dir', pathOf('authority'));

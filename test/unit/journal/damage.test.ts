@@ -205,7 +205,7 @@ describe('records and segments in the wrong place', () => {
     expect(await refusal(disk)).toBe('missing-segment');
   });
 
-  test('a folder that lost all its segments is refused', async () => {
+  test('a directory that lost all its segments is refused', async () => {
     await expect(open(new MemoryDisk(), { create: false })).rejects.toMatchObject({ code: 'DATA_LOSS' });
   });
 

@@ -13,7 +13,7 @@ const never = (): string => {
 const NAMES = ['identity.json', 'identity.copy.json'];
 
 describe('the disk identity of a data directory', () => {
-  test('a disk id is drawn once, in the empty folder, and kept (R5)', async () => {
+  test('a disk id is drawn once, in the empty directory, and kept (R5)', async () => {
     const disk = new MemoryDisk();
     const identity = await openDiskIdentity(disk, owner, draw);
     expect(identity).toMatchObject({ ...owner, disk: 'a'.repeat(32), begun: false });
@@ -28,7 +28,7 @@ describe('the disk identity of a data directory', () => {
     [{ configuration: 'c2' }, /belongs to configuration c1.*c2/],
     [{ role: 'learner' }, /belongs to role acceptor.*learner/],
     [{ id: 2 }, /belongs to id 1.*id 2/],
-  ])('the folder of another %j is refused and not changed', async (change, message) => {
+  ])('the directory of another %j is refused and not changed', async (change, message) => {
     const disk = new MemoryDisk();
     await openDiskIdentity(disk, owner, draw);
     const before = NAMES.map((name) => [...disk.bytesOf(name)]);
@@ -66,14 +66,14 @@ describe('the disk identity of a data directory', () => {
     }
   });
 
-  test('a journal without a disk identity is not called foreign, and its acceptor is not sent to an empty folder', async () => {
+  test('a journal without a disk identity is not called foreign, and its acceptor is not sent to an empty directory', async () => {
     const refusal = (name: string): Promise<unknown> => {
       const disk = new MemoryDisk();
       disk.put(name, new Uint8Array(1));
       return openDiskIdentity(disk, owner, never);
     };
-    await expect(refusal('0000000000.seg')).rejects.toThrow(/holds a journal.*keep the folder/);
-    await expect(refusal('letter.txt')).rejects.toThrow(/holds letter.txt.*a folder of its own.*put them back/);
+    await expect(refusal('0000000000.seg')).rejects.toThrow(/holds a journal.*keep the directory/);
+    await expect(refusal('letter.txt')).rejects.toThrow(/holds letter.txt.*a directory of its own.*put them back/);
   });
 
   /** A disk with an identity, on which these files cannot be opened. */

@@ -86,7 +86,7 @@ describe('a journal in a real folder', () => {
     await disk.close();
   });
 
-  test('a folder that others can write, or that is a file, is refused', async () => {
+  test('a directory that others can write, or that is a file, is refused', async () => {
     fs.chmodSync(folder, 0o770);
     await expect(openDirectoryDisk(folder)).rejects.toThrow(/written by its group.*mode 770.*chmod go-w/);
     fs.chmodSync(folder, 0o700);
@@ -96,7 +96,7 @@ describe('a journal in a real folder', () => {
   });
 });
 
-/** A process that holds an open lock as another Synod process would: it listens on a socket of that name in the folder. */
+/** A process that holds an open lock as another Synod process would: it listens on a socket of that name in the directory. */
 async function holder(name: string): Promise<ChildProcess> {
   const code = `process.chdir(${JSON.stringify(folder)});
     require('node:net').createServer((s) => s.destroy()).listen(${JSON.stringify(name)}, () => console.log('held'));`;
@@ -105,7 +105,7 @@ async function holder(name: string): Promise<ChildProcess> {
   return child;
 }
 
-describe('the lock of a folder', () => {
+describe('the lock of a directory', () => {
   test('a second taker is refused until the first lets go', async () => {
     const first = await lockDirectory(folder);
     await expect(lockDirectory(folder)).rejects.toThrow(/another process uses the data directory .*stop it first/);
@@ -132,7 +132,7 @@ describe('the lock of a folder', () => {
     await lock.release();
   });
 
-  test("a socket that root makes belongs to the folder's owner, who must be able to find it dead", async () => {
+  test("a socket that root makes belongs to the directory's owner, who must be able to find it dead", async () => {
     if (process.getuid?.() === 0) fs.chownSync(folder, 65_534, 65_534);
     const lock = await lockDirectory(folder);
     const [name = ''] = fs.readdirSync(folder);

@@ -1,5 +1,5 @@
 /**
- * Goal: the folder of a restored acceptor lets no slot below a log's end be decided anew (R10), belongs to its roster alone (R5), and
+ * Goal: the directory of a restored acceptor lets no slot below a log's end be decided anew (R10), belongs to its roster alone (R5), and
  * is whole or nobody's. Method: a disk in memory, which also dies between any two operations; the acceptor that ships reads it back.
  */
 import { beforeEach, describe, expect, test } from '@jest/globals';
@@ -89,7 +89,7 @@ beforeEach(() => {
   disk = new MemoryDisk();
 });
 
-describe('the folder of a restored acceptor', () => {
+describe('the directory of a restored acceptor', () => {
   test('refuses to promise and to vote below the end of every log, and takes what comes from there on', async () => {
     await writeRestored(disk, plan({ orders: 1007, primary: 1, __own: 4 }));
     const machine = await readBack(disk);

@@ -177,7 +177,7 @@ describe('R11, among learners', () => {
     const text = (): string => agreement.verdicts().get('x')?.text ?? '';
     expect(text()).toMatch(/1 of them has not said yet, and may decide/);
     agreement.compare(3, 'x', 256, A, C);
-    expect(text()).toMatch(/move its data folder away/);
+    expect(text()).toMatch(/move its data directory away/);
   });
 
   test('who is equal at a later slot is equal below it, so a divergence ends there too', () => {

@@ -38,7 +38,7 @@ const NAMES = [
   'System Volume Information',
 ];
 
-test.each(NAMES)('a folder that holds only %s is empty for a cluster and for an acceptor', async (name) => {
+test.each(NAMES)('a directory that holds only %s is empty for a cluster and for an acceptor', async (name) => {
   mkdirSync(join(folder, name));
   await startAndStop();
   mkdirSync(join(folder, 'acceptor-1', name), { recursive: true, mode: 0o700 });
@@ -53,7 +53,7 @@ test('a folder gets as many learners as at its first start', async () => {
   expect(learnersIn(folder)).toBe(4);
 });
 
-test('negative control: a folder that holds a letter is foreign to both', async () => {
+test('negative control: a directory that holds a letter is foreign to both', async () => {
   writeFileSync(join(folder, 'letter.txt'), '');
   await expect(claimDirectory(folder, SHAPE, 7000)).rejects.toThrow(/holds other things \(letter\.txt\)/);
   await expect(openDiskIdentity(await openDirectoryDisk(folder), OWNER, () => '0'.repeat(32))).rejects.toThrow(
@@ -136,14 +136,14 @@ test('a start whose pid cannot be seen from here keeps its folder and its lock',
   await expect(startAndStop()).resolves.toMatchObject({ record: first.record });
 });
 
-test('of two starts at the same instant one gets the folder, and the other is told who has it', async () => {
+test('of two starts at the same instant one gets the directory, and the other is told who has it', async () => {
   const tried = await Promise.allSettled([claimDirectory(folder, SHAPE, 7000), claimDirectory(folder, SHAPE, 7000)]);
   for (const each of tried) if (each.status === 'fulfilled') await each.value.release();
   const refusals = tried.flatMap((each) => (each.status === 'rejected' ? String(each.reason) : []));
   expect(refusals).toEqual([expect.stringContaining('This cluster already runs')]);
 });
 
-test('a copy of the folder of a running cluster is not taken for that folder', async () => {
+test('a copy of the directory of a running cluster is not taken for that directory', async () => {
   const running = await claimDirectory(join(folder, 'first'), SHAPE, 7000);
   mkdirSync(join(folder, 'copy'));
   cpSync(join(folder, 'first', 'supervisor.lock'), join(folder, 'copy', 'supervisor.lock'));

@@ -50,7 +50,7 @@ test('text from before a fatal error does not hide it; text after it does', () =
   expect(readLastOutput(file, 0)).toBe('RangeError: out of memory');
 });
 
-test('a folder of logs that was deleted is made again', () => {
+test('a directory of logs that was deleted is made again', () => {
   rmSync(folder, { recursive: true });
   closeSync(openLog(file)!);
   expect(existsSync(file)).toBe(true);

@@ -114,7 +114,7 @@ test('a role that is about to be stopped is not started again, unless that chang
   ]);
 });
 
-test('a folder that cannot be listed is an error, not a folder without acceptors', async () => {
+test('a directory that cannot be listed is an error, not a folder without acceptors', async () => {
   await expect(findAcceptors(join(tmpdir(), 'synod-no-such-folder'), 3, 7000)).rejects.toMatchObject({
     code: 'ENOENT',
   });
@@ -147,7 +147,7 @@ describe('the acceptors of a changed cluster', () => {
   test.each([
     ['this', [3, 4, 5], OURS],
     ['another', [4], 'b'.repeat(32)],
-  ])('a folder of %s cluster makes %j run', async (_, ids, cluster) => {
+  ])('a directory of %s cluster makes %j run', async (_, ids, cluster) => {
     await store(4, cluster, { 3: 7103, 4: 7104, 5: 7105 });
     const found = await findAcceptors(data, 3, 7000);
     expect([found.ids, found.later !== undefined]).toEqual([ids, cluster === OURS]);
@@ -202,7 +202,7 @@ describe('the acceptors of a changed cluster', () => {
   });
 });
 
-test('a folder that stays counts as gone once it is emptied', () => {
+test('a directory that stays counts as gone once it is emptied', () => {
   const data = mkdtempSync(join(tmpdir(), 'synod-supervisor-'));
   const empty = isGone(data, inodeOf(data));
   writeFileSync(join(data, 'init.json'), '');

@@ -1,4 +1,4 @@
-/** Goal: a local cluster's credential reaches its owner's tools, and goes to its own addresses only. Method: notes in a folder of the test. */
+/** Goal: a local cluster's credential reaches its owner's tools, and goes to its own addresses only. Method: notes in a directory of the test. */
 import { chmodSync, mkdirSync, mkdtempSync, readdirSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

@@ -55,7 +55,7 @@ test('a data directory where the system makes none is refused, and not tried for
   });
 });
 
-test('a shortage lets another start try again, and a folder that cannot be used does not', () => {
+test('a shortage lets another start try again, and a directory that cannot be used does not', () => {
   const codeOf = (code: string): string => directoryError('x', Object.assign(new Error(code), { code }), folder).code;
   expect(['ENOSPC', 'EMFILE', 'EROFS', 'EIO', 'EACCES', 'ENOTDIR'].map(codeOf)).toEqual([
     'RESOURCE_EXHAUSTED',

@@ -1,4 +1,4 @@
-/** Goal: a process notices that its files are gone. Method: files in a folder of its own. */
+/** Goal: a process notices that its files are gone. Method: files in a directory of its own. */
 import { copyFileSync, existsSync, mkdtempSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -48,7 +48,7 @@ test.each([
   unwatch();
 });
 
-describe('the folder of an acceptor', () => {
+describe('the directory of an acceptor', () => {
   let data: Data;
   let journal: Journal;
   let lost: string[];

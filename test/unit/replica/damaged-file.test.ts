@@ -119,7 +119,7 @@ test('a page that LMDB itself refuses is named as damage of the whole store', as
   for (const root of new Set(roots)) if (root > 1 && root * 4_096 < bytes.length) bytes[root * 4_096 + 18]! ^= 2;
   writeFileSync(file, bytes);
   await expect(openReplica({ directory: folder, identity: IDENTITY })).rejects.toThrow(
-    /replica in .* is damaged: .*MDB_.* move the folder away/,
+    /replica in .* is damaged: .*MDB_.* move the directory away/,
   );
 });
 

@@ -56,7 +56,7 @@ const isNearlyFull = ({ space }: LmdbDisk): boolean => space.left < space.reserv
     rmSync(folder, { recursive: true });
   });
 
-  test('a learner warns once, with the free space and the folder, when its disk is nearly full', async () => {
+  test('a learner warns once, with the free space and the directory, when its disk is nearly full', async () => {
     const warnings: string[] = [];
     const log = { ...silentLog, warn: (fields: object) => warnings.push((fields as { cause: string }).cause) };
     const config = { cluster: 'c', id: 1, data: join(folder, 'nearly') } as LearnerConfig;

@@ -218,7 +218,7 @@ function isUpperLive(rows: Iterable<Row>): boolean {
   if (banks.has(true) && banks.has(false))
     throw new SynodError(
       'DATA_LOSS',
-      'this store holds two states, because of an install, and the row that says which one counts is damaged: try the folder of another learner',
+      'this store holds two states, because of an install, and the row that says which one counts is damaged: try the directory of another learner',
       'none',
     );
   return banks.has(true);

@@ -212,7 +212,7 @@ test('a start makes the configurations that it reads durable before it changes a
   const second = await cluster.change({ add: await cluster.newcomers(4) });
   await cluster.start(5);
   const killed = cluster.stop(5);
-  // The process is killed after it has renamed the file, and before it has synced the folder.
+  // The process is killed after it has renamed the file, and before it has synced the directory.
   killed.gate = ({ kind }) => (kind === 'sync-folder' ? new Promise(() => undefined) : undefined);
   void writeConfigurations(killed, { ...NO_CHANGE, history: cluster.own(1).history });
   await cluster.run(25);

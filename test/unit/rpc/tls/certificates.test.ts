@@ -58,7 +58,7 @@ const writePair = ({ certificate, key }: Pair): void => {
   write('key', key);
 };
 
-/** The certificates in the folder, and what is said of them. */
+/** The certificates in the directory, and what is said of them. */
 function open(use: Use = 'member'): { readonly certificates: Certificates; readonly said: string[] } {
   const said: string[] = [];
   const certificates = new Certificates({
