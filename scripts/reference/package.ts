@@ -43,7 +43,7 @@ function entryPoints(root: string): { name: string; exported: Export[] }[] {
       ? []
       : { name: `synod${path.slice(1)}`, file: join(root, types.replace(/^\.\/dist\/(.*)\.d\.ts$/, '$1.ts')) },
   );
-  const program = programOf(entries.map(({ file }) => file));
+  const program = programOf(root, entries.map(({ file }) => file));
   const checker = program.getTypeChecker();
   const seen = new Set<ts.Declaration>();
   return entries.map(({ name, file }) => {
@@ -66,13 +66,16 @@ function entryPoints(root: string): { name: string; exported: Export[] }[] {
  * Parses the files and their relative imports. Packages and the standard library are skipped, because the page only
  * prints declarations.
  */
-function programOf(files: readonly string[]): ts.Program {
+function programOf(root: string, files: readonly string[]): ts.Program {
   const options = { module: ts.ModuleKind.ESNext, types: [], noLib: true };
   const host = ts.createCompilerHost(options, true);
   host.resolveModuleNameLiterals = (names, from) =>
     names.map(({ text }) => ({
-      resolvedModule: text.startsWith('.')
-        ? { resolvedFileName: join(dirname(from), text), extension: ts.Extension.Ts }
+      resolvedModule: /^[.#]/.test(text)
+        ? {
+            resolvedFileName: text.startsWith('#') ? join(root, text.slice(1)) : join(dirname(from), text),
+            extension: ts.Extension.Ts,
+          }
         : undefined,
     }));
   return ts.createProgram(files, options, host);

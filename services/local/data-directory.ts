@@ -149,7 +149,7 @@ export async function refuseRunning(directory: string): Promise<void> {
   const otherBase = otherPortBase(portBase);
   throw new SynodError(
     'FAILED_PRECONDITION',
-    `This cluster already runs (process ${pid}, folder ${directory}): look at it with synodctl status${flag}, or stop it with kill ${pid}. ` +
+    `This cluster already runs (process ${pid}, directory ${directory}): look at it with synodctl status${flag}, or stop it with kill ${pid}. ` +
       `A second cluster needs a directory and ports of its own: ${START_WITH} --data data-${otherBase} --port-base ${otherBase}`,
   );
 }
