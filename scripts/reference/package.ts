@@ -43,7 +43,10 @@ function entryPoints(root: string): { name: string; exported: Export[] }[] {
       ? []
       : { name: `synod${path.slice(1)}`, file: join(root, types.replace(/^\.\/dist\/(.*)\.d\.ts$/, '$1.ts')) },
   );
-  const program = programOf(root, entries.map(({ file }) => file));
+  const program = programOf(
+    root,
+    entries.map(({ file }) => file),
+  );
   const checker = program.getTypeChecker();
   const seen = new Set<ts.Declaration>();
   return entries.map(({ name, file }) => {
