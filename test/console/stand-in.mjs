@@ -1,8 +1,8 @@
 /** Stands in for the console of `npm start`. It serves `Processes` without any view: `/kill/acceptor/1` answers with the paused and killed members. */
 import { createServer } from 'node:http';
-import { supervisorOf } from '../../services/console/supervisor.ts';
+import { connectSupervisor } from '../../services/console/supervisor.ts';
 
-const { processes, announce } = supervisorOf(process);
+const { processes, announce } = connectSupervisor(process);
 const server = createServer(async ({ url }, response) => {
   const [, what, role, id] = url.split('/');
   if (what === 'crash') process.exit(1);
