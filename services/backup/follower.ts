@@ -259,8 +259,8 @@ export class Follower {
   }
 
   /**
-   * Lists the learner's logs, and writes a segment or a gap if one is due. With `isChoosy`, rejects instead if another
-   * learner may be further ahead.
+   * Lists the learner's logs, and writes a segment or a gap if one is due. With `rejectsLagging`, rejects instead if
+   * another learner may be further ahead.
    */
   async #follow(learner: Source, rejectsLagging: boolean): Promise<void> {
     const { clock, unixMs, log } = this.#ports;

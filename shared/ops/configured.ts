@@ -106,7 +106,7 @@ function matched(
   role: RoleName,
   members: readonly Member[],
   known: ReadonlyMap<number, Known>,
-  { source, isSearchComplete: isSearchComplete }: { readonly source: string; readonly isSearchComplete: boolean },
+  { source, isSearchComplete }: { readonly source: string; readonly isSearchComplete: boolean },
   stray: Pick<Member, 'standby'> = {},
 ): Member[] {
   const left = new Map(known);

@@ -82,9 +82,9 @@ test('acceptors that find one another at the wrong addresses take part once the 
  * while it runs, a question to it is repeated until it answers that it is ready.
  */
 function waitForAnswersOfFirst(role: 'proposer' | 'learner'): void {
-  const { asked } = Member.prototype as { asked: (this: Member) => ReturnType<Member['statusSource']> };
-  jest.spyOn(Member.prototype, 'asked').mockImplementation(function (this: Member) {
-    const real = asked.call(this);
+  const { statusSource } = Member.prototype as { statusSource: (this: Member) => ReturnType<Member['statusSource']> };
+  jest.spyOn(Member.prototype, 'statusSource').mockImplementation(function (this: Member) {
+    const real = statusSource.call(this);
     if (real.role !== role || real.id !== 1) return real;
     const status: typeof real.status = async (timeoutMs) => {
       while (cluster.proposers.has(1) && !this.connection.isClosed) {
