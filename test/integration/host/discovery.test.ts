@@ -236,7 +236,7 @@ describe('synodctl --endpoints', () => {
 test.each(['resolveSrv', 'resolve4'] as const)('synodctl asks DNS again if %s has no answer in time', async (query) => {
   server.set('_grpc._tcp.slow.test', new Map([['proposer-1', '127.0.0.1:7201']]));
   const io = { env: { SYNOD_DISCOVERY_SERVER: `127.0.0.1:${server.at.port}` } } as unknown as Io;
-  const options = { endpoints: 'proposer=dns:slow.test', timeout: '120' };
+  const options = { endpoints: 'proposer=dns:slow.test', timeout: 120_000 };
   const late = Object.assign(new Error('late'), { code: 'ETIMEOUT' });
   const asked = jest.spyOn(Resolver.prototype, query).mockRejectedValueOnce(late).mockRejectedValueOnce(late);
   try {
