@@ -3,8 +3,8 @@
  * and the package's exports into dist/. Tools and tests run from source, and `npm run typecheck` checks the types.
  */
 import { execFile } from 'node:child_process';
-import { globSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { join, posix } from 'node:path';
+import { globSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { dirname, join, posix } from 'node:path';
 import { promisify } from 'node:util';
 import { build, type BuildOptions, type Plugin } from 'esbuild';
 import { licenceNotices } from './licences.ts';
@@ -42,6 +42,7 @@ const FOR_NODE = {
   sourcesContent: false,
   logLevel: 'warning',
   metafile: true,
+  write: false,
 } satisfies BuildOptions;
 
 /** Importing one of Node's modules loads all that it could ever need, such as `fetch` for `node:http`. `require` does not. */
@@ -80,7 +81,13 @@ const FOR_TOOLS = {
   define: { 'process.env.AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED': '"true"' },
 } satisfies BuildOptions;
 
-async function buildPrograms(): Promise<void> {
+/** A file of the build, with an absolute path. */
+interface Output {
+  readonly path: string;
+  readonly contents: string | Uint8Array;
+}
+
+async function bundlePrograms(): Promise<Output[]> {
   const results = await Promise.all([
     build({ ...FOR_PROGRAMS, entryPoints: ROLES }),
     build({ ...FOR_TOOLS, entryPoints: TOOLS }),
@@ -88,12 +95,16 @@ async function buildPrograms(): Promise<void> {
     build({ ...FOR_TOOLS, entryPoints: ['services/cli/main.ts'], chunkNames: 'services/cli/parts/[name]-[hash]' }),
   ]);
   const inputs = results.flatMap(({ metafile }) => Object.keys(metafile.inputs));
-  writeFileSync(join(ROOT, 'dist/services/licences.txt'), licenceNotices('The code of the programs', inputs, ROOT));
+  const contents = licenceNotices('The code of the programs', inputs, ROOT);
+  return [
+    ...results.flatMap(({ outputFiles }) => outputFiles),
+    { path: join(ROOT, 'dist/services/licences.txt'), contents },
+  ];
 }
 
-async function buildPage(): Promise<void> {
+async function bundlePage(): Promise<Output[]> {
   const outdir = join(ROOT, 'dist/services/console/static');
-  const { metafile } = await build({
+  const { metafile, outputFiles } = await build({
     absWorkingDir: ROOT,
     entryPoints: ['main.tsx', 'main.css', 'index.html', 'icon.svg'].map((name) => `services/console/page/${name}`),
     loader: { '.html': 'copy', '.svg': 'copy' },
@@ -105,8 +116,10 @@ async function buildPage(): Promise<void> {
     charset: 'utf8',
     logLevel: 'warning',
     metafile: true,
+    write: false,
   });
-  writeFileSync(join(outdir, 'licences.txt'), licenceNotices('main.js', Object.keys(metafile.inputs), ROOT));
+  const contents = licenceNotices('main.js', Object.keys(metafile.inputs), ROOT);
+  return [...outputFiles, { path: join(outdir, 'licences.txt'), contents }];
 }
 
 /** shared/client/bundled.ts depends on the order of its imports, which bundling would not keep. */
@@ -120,8 +133,8 @@ const keepImports: Plugin = {
 };
 
 /** The exports share their code, so that an error from `synod/embedded` is an instance of the class in `synod/client`. */
-async function buildExports(): Promise<void> {
-  await Promise.all([
+async function bundleExports(): Promise<Output[]> {
+  const results = await Promise.all([
     build({
       ...FOR_NODE,
       entryPoints: EXPORTS,
@@ -135,6 +148,7 @@ async function buildExports(): Promise<void> {
       plugins: [keepImports],
     }),
   ]);
+  return results.flatMap(({ outputFiles }) => outputFiles);
 }
 
 async function buildDeclarations(): Promise<void> {
@@ -158,9 +172,14 @@ async function runTool(tool: string, ...args: readonly string[]): Promise<void> 
   await promisify(execFile)(process.execPath, [join(ROOT, 'node_modules', tool), ...args], { cwd: ROOT });
 }
 
+// Bundle before deleting anything, so that a syntax error leaves a running cluster the programs to restart its members.
+const outputs = (await Promise.all([bundlePrograms(), bundlePage(), bundleExports()])).flat();
 // Without the stamp of prepare.mjs, an interrupted build counts as missing. The rest of dist/ stays, because running
 // tests keep copies of the source there.
 for (const old of ['.synod-stamp', 'services', 'shared'])
   rmSync(join(ROOT, 'dist', old), { recursive: true, force: true });
-await Promise.all([buildPrograms(), buildPage(), buildExports(), buildDeclarations()]);
-await buildDescriptors();
+for (const { path, contents } of outputs) {
+  mkdirSync(dirname(path), { recursive: true });
+  writeFileSync(path, contents);
+}
+await Promise.all([buildDeclarations(), buildDescriptors()]);

@@ -26,7 +26,7 @@ export const EXIT = {
 } as const;
 
 export const EXIT_HELP = `
-Exit codes: 0 done; 1 refused: what was refused had no effect; 2 wrong usage;
+Exit codes: 0 done; 1 refused or failed, without effect; 2 wrong usage;
 3 outcome unknown: it may have taken effect; 4 nobody answers;
 5 a journal is damaged; 130 interrupted before anything was done.`;
 

@@ -63,7 +63,7 @@ function one(name: string, endpoints: Endpoints): Named | undefined {
   const place = endpoints.places.find((each) => nameOf(each) === name);
   if (place === undefined)
     throw new UsageError(
-      `${JSON.stringify(name)} is nobody in ${endpoints.source}: there are ${endpoints.places.map(nameOf).join(', ')}, ` +
+      `${JSON.stringify(name)} names no member of ${endpoints.source}: there are ${endpoints.places.map(nameOf).join(', ')}, ` +
         'and the groups acceptors, proposers, learners, all and clients',
     );
   return namedOf(place);

@@ -319,6 +319,6 @@ function checkName(name: string): string {
   if (NAME.test(name)) return name;
   throw new SynodError(
     'INVALID_ARGUMENT',
-    `${JSON.stringify(name.slice(0, 80))} cannot be the name of a store: it has up to 63 lower-case letters, digits and dashes, and begins with a letter`,
+    `${JSON.stringify(name.slice(0, 80))} cannot be the name of a store: it must have at most 63 lower-case letters, digits and dashes, and begin with a letter`,
   );
 }

@@ -51,6 +51,7 @@ function isFromPlatform({ uid, gid, mode, isMountPoint }: Directory, user: numbe
   if (user === 0 && uid !== 0) return false;
   // Kubernetes' emptyDir and many provisioners create world-writable mount points.
   if ((mode & ALL_WRITE) !== 0) return isMountPoint && (uid === 0 || uid === user);
-  // Kubernetes' fsGroup makes all directories of a volume setgid; OpenShift gives any user the group of root.
+  // Accept a directory that one of our groups can write in three cases: it is a mount point, it belongs to another user
+  // (OpenShift runs an arbitrary user in root's group), or it is setgid (Kubernetes' fsGroup sets that on a volume).
   return (mode & GROUP_WRITES) !== 0 && groups.includes(gid) && (isMountPoint || uid !== user || (mode & SETGID) !== 0);
 }

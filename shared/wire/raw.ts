@@ -114,7 +114,7 @@ function decodeRequest(method: Method, bytes: Buffer): unknown {
 const WITH_HISTORY = /^\/synod\.v1\.ConfigurationService\/(Get|Exchange)$/;
 
 /**
- * Returns the client's decoder for a method's responses, with a limit on their parts. Responses of etcd's API have no
+ * Returns the client's decoder for a method's responses, with a limit on the number of their fields. Responses of etcd's API have no
  * limit, because the caller chooses their size.
  */
 export function answerDecoder<Res>(method: {

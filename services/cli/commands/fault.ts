@@ -1,4 +1,4 @@
-/** `synodctl fault …`: messages between members that are cut, lost or held on purpose, on a cluster that runs with --faults. */
+/** `synodctl fault …`: cuts, drops or delays messages between members, on a cluster that runs with --faults. */
 import { randomBytes } from 'node:crypto';
 import { messageOf } from '#shared/base/errors.ts';
 import { faults } from '#shared/client/faults.ts';
@@ -23,14 +23,14 @@ import { syntax } from '../flags.ts';
 import type { FlagsOf } from '../flags.ts';
 import { duration } from '../parse.ts';
 
-/** What one member is asked to make. */
+/** The part of a fault that one member is asked to inject. */
 interface Part {
   readonly at: Named;
   readonly peers: readonly FaultPeer[];
   readonly direction: FaultDirection;
 }
 
-/** What came of asking one member. */
+/** One member's response, or its error. */
 interface Reply<T> {
   readonly name: string;
   readonly answer?: T;
@@ -44,7 +44,7 @@ const FOR_FLAG = syntax().option(
 );
 const DIRECTED_FLAGS = syntax(FOR_FLAG).option('--both-ways', 'also affect messages from the second side to the first');
 
-/** `partition A from C`: both sides make it, so that either alone is enough. */
+/** `partition A from C`: both sides inject the cut, so it holds even if only one of them accepts the request. */
 const partition = clusterCommand({
   name: 'partition',
   summary: 'Cut members off from one another: A[,B…] from C[,D…].',
@@ -94,7 +94,10 @@ const delay = clusterCommand({
   },
 });
 
-/** Senders make it: made at both ends it would count twice. Clients are asked for nothing, so whom they call makes theirs. */
+/**
+ * Injects a fault at the senders only, because at both ends it would apply twice. A client cannot inject faults, so the
+ * member that it calls does so for it.
+ */
 async function onTheWay(
   action: FaultAction,
   words: readonly string[],
@@ -117,14 +120,14 @@ async function onTheWay(
   return make(action, parts, options, context, (took) => wanted.filter((name) => !took.has(name)));
 }
 
-/** All addresses, also of acceptors that were added. */
+/** Returns all members' addresses, including those of acceptors that a reconfiguration has added. */
 async function placesOf(context: Context): Promise<readonly Place[]> {
   return (await withPresentAcceptors(context, { standbys: true })).endpoints.places;
 }
 
 /**
- * The members by the ids that they tell. Only the roles that the words name are asked for these, because an unreachable member takes the
- * whole timeout. Throws UNAVAILABLE if DNS finds no member of such a role.
+ * Names the members by the ids that they report. Only roles that the command mentions are asked, because an unreachable
+ * member takes the whole timeout. Throws UNAVAILABLE if DNS finds no member of such a role.
  */
 async function membersOf(words: readonly string[], context: Context): Promise<Endpoints> {
   const isNamed = ({ role }: Pick<Place, 'role'>): boolean => new RegExp(`\\b(all\\b|${role})`).test(words.join(' '));
@@ -146,7 +149,10 @@ function partsAt(members: readonly Named[], others: readonly Named[], direction:
   return members.flatMap((at) => (at.place === undefined ? [] : [{ at, peers, direction }]));
 }
 
-/** Has the members make it. `missing`: what is not as it was asked for, given who took it. */
+/**
+ * Asks the members to inject the fault. Given those that accepted, `missing` describes what is not in force as
+ * requested.
+ */
 async function make(
   action: FaultAction,
   parts: readonly Part[],
@@ -158,7 +164,7 @@ async function make(
   const forMs = options.for ?? 0;
   if (parts.length === 0) throw new UsageError('only clients are named, and nobody who could make the fault');
   requireSomebody(context);
-  // A member that is on the way in and out of it makes two faults; the second has an id of its own.
+  // A member that injects the fault in both directions needs two faults, so the second gets its own id.
   const seen = new Set<string>();
   context.io.changing?.();
   const replies = await Promise.all(
@@ -200,7 +206,7 @@ function report({ io, json, print }: Context, made: Made, failed: readonly Reply
     io.err(`not in force for ${missing.join(', ')}; what is in force stays so until it is healed`);
 }
 
-/** `heal [id…]`: everywhere at once. A member that is down has no faults any more. */
+/** `heal [id…]`: asks all members at once. A member that is down has lost its faults anyway. */
 const heal = clusterCommand({
   name: 'heal',
   summary: 'End the given faults, or all faults, at every member.',
@@ -213,7 +219,7 @@ const heal = clusterCommand({
       context.io.changing?.();
       const [healed, memberId] = await Promise.all([
         faults.heal(address, all, timeoutMs, tls),
-        // Only for the name.
+        // This call only gets the member's id, to name it in the output.
         faults.list(address, timeoutMs, tls).then(
           ({ memberId: id }) => id,
           () => undefined,
@@ -278,11 +284,11 @@ function countsOf({ messagesDropped, messagesDelayed }: FaultsInForce): Omit<Fau
 
 interface Asked<T> {
   readonly answered: readonly { readonly name: string; readonly answer: T }[];
-  /** Those that run and did not do it. */
+  /** The members that are running but failed the request. */
   readonly failed: readonly Reply<T>[];
 }
 
-/** Asks all members that run. Throws the first error where none did it. */
+/** Sends a request to all running members. Throws the first error if none of them succeeded. */
 async function askAll<T extends Pick<FaultsInForce, 'memberId'>>(
   context: Context,
   ask: (address: string) => Promise<T>,
@@ -299,7 +305,7 @@ async function askAll<T extends Pick<FaultsInForce, 'memberId'>>(
   return { answered, failed: [...failed, ...unfound(context)] };
 }
 
-/** The roles of which DNS has given no member. */
+/** Returns an error for each role of which DNS found no member. */
 function unfound({ endpoints }: Context): Reply<never>[] {
   return [...endpoints.notFound].map(([role, error]) => ({ name: `the ${role}s`, error }));
 }
@@ -329,7 +335,7 @@ function withoutSome({ failed }: Asked<unknown>, { io }: Context): number {
   return failed.length === 0 ? OK : EXIT.refused;
 }
 
-/** `30%`, `0.3`: above 0, at most 1. */
+/** Parses a share such as `30%` or `0.3`, which must be above 0 and at most 1. */
 function readShare(given: string): number {
   const match = /^(\d{1,3}(?:\.\d{1,6})?)(%?)$/.exec(given);
   const share = match === null ? NaN : Number(match[1]) / (match[2] === '%' ? 100 : 1);

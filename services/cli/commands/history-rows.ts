@@ -156,7 +156,7 @@ function notesOf(row: HistoryRow): string[] {
   const asked = sendings.filter((each) => each.forwardedBy === null).length;
   return [
     kind === 'decree' || (kind === 'proposal' && protocol === 'fast') ? protocol : kind === 'proposal' ? '' : kind,
-    kind === 'session' && best.code !== null ? 'a client sends no value without it' : '',
+    kind === 'session' && best.code !== null ? 'the client needs this session before it sends values' : '',
     told !== null && told.proposer !== best.leader && best.leader !== null
       ? `forwarded by proposer ${told.proposer}`
       : '',

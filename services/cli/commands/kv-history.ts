@@ -1,4 +1,4 @@
-/** `synodctl kv history` and `kv diff`: what a key was at the revisions that are still stored. */
+/** `synodctl kv history` and `kv diff`: the values of a key at the revisions that are not yet compacted. */
 import { diffArrays } from 'diff';
 import { ClientError } from '#shared/client/index.ts';
 import type { KeyValue } from '#shared/wire/gen-store/etcd/kv.ts';
@@ -66,7 +66,7 @@ function showAuthor(author: Author | undefined): string {
   return `\t(${timeText(author.unixMs)}${author.user === '' ? '' : ` by ${showName(author.user)}`})`;
 }
 
-/** The key before and after its last change. */
+/** Returns the key's state before and after its last change. */
 async function lastChange(
   client: StoreClient,
   key: Uint8Array,

@@ -1,4 +1,7 @@
-/** `synodctl quorum`: which quorum systems so many acceptors can have, and what each survives, before anyone deploys one. */
+/**
+ * `synodctl quorum`: lists the safe quorum systems for a number of acceptors, and the losses that each survives. It
+ * needs no cluster.
+ */
 import { START } from '#shared/client/local-ports.ts';
 import { SynodError } from '#shared/base/errors.ts';
 import { idsNamed, isQuorumSetting, QUORUM_FORMS, quorumSystem } from '#shared/paxos/quorum/setting.ts';
@@ -70,7 +73,7 @@ export const quorumCommand = command({
   },
 });
 
-/** The system that the command line asks about; undefined where it asks about none. */
+/** Returns the quorum system that the command line names, or undefined if it names none. */
 function settingOf(given: string | undefined, options: FlagsOf<typeof QUORUM_SYNTAX>): string | undefined {
   const { q1, q2, qf, grid, weights, sets } = options;
   const ways = [given, grid, sets, weights].filter((way) => way !== undefined);
@@ -98,7 +101,7 @@ function settingOf(given: string | undefined, options: FlagsOf<typeof QUORUM_SYN
   throw new UsageError(`a quorum system must be ${QUORUM_FORMS}, not ${JSON.stringify(setting)}`);
 }
 
-/** The acceptors' ids: those that the system names, or from 1 on. */
+/** Returns the acceptor ids that the quorum system names, or else 1, 2, 3 and so on. */
 function idsOf(setting: string | undefined, acceptors: number | undefined): readonly number[] {
   const named = setting === undefined ? undefined : idsNamed(setting);
   if (acceptors === undefined && named !== undefined) return named;
@@ -106,15 +109,15 @@ function idsOf(setting: string | undefined, acceptors: number | undefined): read
   return named?.length === count ? named : Array.from({ length: count }, (_, i) => i + 1);
 }
 
-/** What a phase needs and survives. */
+/** The quorums of one phase, and the losses that the phase survives. */
 interface PhaseRow {
-  /** The smallest and the greatest number of acceptors in a quorum of which none can be left out. */
+  /** The sizes of the smallest and the largest minimal quorum. */
   readonly acceptors: readonly [number, number];
-  /** Losses after which a quorum is always left. */
+  /** The number of lost acceptors that always leaves a quorum. */
   readonly survivesAny: number;
-  /** Losses after which one is left, when they are the right ones. */
+  /** The number of lost acceptors that leaves a quorum in the best case. */
   readonly survivesAtBest: number;
-  /** All quorums of which none can be left out, by ids. */
+  /** All minimal quorums, as lists of acceptor ids. */
   readonly quorums: readonly (readonly number[])[];
 }
 
@@ -142,7 +145,7 @@ function rowOf(system: QuorumSystem, ids: readonly number[]): SystemRow {
     };
   };
   const [phase1, phase2] = [phase('phase1'), phase('phase2')];
-  // Every system that is built has quorums in both phases.
+  // This cannot happen, because every valid quorum system has quorums in both phases.
   if (phase1 === null || phase2 === null) throw new SynodError('INTERNAL', `${system.setting} has no quorums`);
   return { system: system.setting, name: system.name, acceptors: ids, phase1, phase2, fast: phase('fast') };
 }

@@ -69,6 +69,7 @@ const STILL_FULL =
 const save = storeCommand({
   name: 'save',
   summary: 'Save the keys, leases, users and roles of a store, as of one revision.',
+  details: 'An existing file is replaced once the new one is complete.',
   examples: ['synodctl snapshot save store.snapshot', 'synodctl snapshot save etcd.snapshot --format etcd'],
   takes: SAVE_SYNTAX,
   async run([path], options, context) {
@@ -123,6 +124,7 @@ async function reportInterruption<T>({ signal }: Io, work: Promise<T>): Promise<
 const restore = storeCommand({
   name: 'restore',
   summary: 'Write a snapshot of Synod or etcd into an empty store, or with --replace into any store.',
+  details: "The store's revision jumps far ahead, so that no revision is used twice. Keys keep theirs.",
   examples: ['synodctl snapshot restore store.snapshot'],
   takes: syntax(REPLACE_FLAGS, HASH_CHECK_FLAG).argument('<file>'),
   async run([path], options, context) {

@@ -123,7 +123,7 @@ export const statusCommand = clusterCommand({
       for (const { advice, command } of standbys.map((standby) => standbyAdvice(standby, options, context))) {
         sheet.paragraph('');
         sheet.paragraph(advice);
-        // On one line, to be copied.
+        // Keep the command on one line, so that it can be copied.
         sheet.lines.push(showLine(`  ${command}`));
       }
       if (options.log === undefined) printStores(sheet, stores, logsMax);
@@ -162,7 +162,7 @@ export const logsCommand = clusterCommand({
     const isUnhealthy = canDecide === false || code === 'clusters-differ' || code === 'quorums-differ';
     context.print(rows, () => {
       const sheet = new Sheet(context.io);
-      // Logs still show their leaders while nothing can be chosen.
+      // Print the diagnosis first, because the table still shows leaders while nothing can be chosen.
       if (isUnhealthy) sheet.paragraph(summaryOf(diagnosis).summary, summaryState(diagnosis));
       if (unseen !== undefined) sheet.paragraph(unseen, STOPPED);
       else if (rows.length === 0) sheet.paragraph(noLogs(undefined, members, canDecide));
@@ -179,12 +179,15 @@ export const logsCommand = clusterCommand({
     for (const { place, id, response, standby } of members)
       if (typeof response === 'string' && standby === undefined)
         context.io.err(showLine(`without ${place.role} ${id}: ${response}`));
-    // A script must not take an outage for an empty cluster.
+    // Fail when an outage hides all logs, so that a script does not mistake it for an empty cluster.
     return rows.length === 0 && isUnhealthy ? EXIT.refused : OK;
   },
 });
 
-/** The word that begins the summary. `OK` is doubtful if the summary goes on to list problems. */
+/**
+ * The word that begins the summary, with its colour. `OK` gets the warning colour if the summary goes on to list
+ * problems.
+ */
 function summaryState(diagnosis: Diagnosis): State {
   const { code: text } = summaryOf(diagnosis);
   if (text !== 'OK') return { text, tone: text === 'NOT READY' || text === 'UNKNOWN' ? 'doubtful' : 'bad' };
@@ -200,7 +203,7 @@ function hasAnswered(role: MemberResponse['role'], members: readonly Member[]): 
   return answering(role, members).length > 0;
 }
 
-/** The end of a command that got no status from any member. */
+/** Reports that no member returned its status, and returns the exit code or throws the cause. */
 export function nobodyAnswers(context: Context, members: readonly Member[]): number {
   requireSomebody(context);
   const denying = members.find(({ deniesCaller }) => deniesCaller === true);
@@ -245,7 +248,10 @@ function memberRow(member: Member, diagnosis: Diagnosis, all: boolean): MemberRo
   return { role, id, address, zone, ...summary, queues, notes };
 }
 
-/** Standbys are no trouble, unless they stand in for a lost disk; what they are to do is all that they have to say. */
+/**
+ * Adjusts an acceptor's row for its place in the latest configuration. A standby is no problem unless it replaces a
+ * lost disk, so its only note says what to do with it.
+ */
 function inConfiguration(
   row: MemberRow,
   member: Member,
@@ -276,16 +282,16 @@ function inConfiguration(
     };
   }
   if (configurationNumberOf(response) >= (later?.number ?? 1)) return row;
-  // An acceptor may have heard of it, and be waiting for space to store it.
+  // The acceptor may already know the new configuration, and be waiting for disk space to store it.
   return { ...row, quorum: null, notes: [`it has not moved to configuration ${number} yet`, ...row.notes] };
 }
 
-/** A later configuration than the first. */
+/** Describes the latest configuration, once the first one has been changed. */
 interface ConfigurationRow {
   readonly number: number;
   readonly change: string;
   readonly acceptors: readonly number[];
-  /** No disk of an earlier configuration is needed any more. Null if too few acceptors answer to tell. */
+  /** True once no disk of an earlier configuration is needed. Null if too few acceptors answer to tell. */
   readonly done: boolean | null;
   readonly members: readonly MemberProgress[] | null;
 }
@@ -304,7 +310,7 @@ async function configurationRow(
   return { number, change, acceptors: idsOf(later), done, members: progress?.members ?? null };
 }
 
-/** `configuration 2 (replace 3)  acceptors 1, 2, 3; all are complete` */
+/** Formats a line such as `configuration 2 (replace 3)  acceptors 1, 2, 3; all are complete`. */
 function configurationLines(row: ConfigurationRow | null): string[] {
   if (row === null) return [];
   const { number, change, acceptors, members } = row;
@@ -312,7 +318,7 @@ function configurationLines(row: ConfigurationRow | null): string[] {
   return [`configuration ${number} (${change})  acceptors ${acceptors.join(', ')}${rest}`];
 }
 
-/** `backup  s3://bucket/prod: 1.2 GiB, up to 3s ago`, and a line for each thing that is wrong with it. */
+/** Formats a line such as `backup  s3://bucket/prod: 1.2 GiB, up to 3s ago`, and one for each problem of the backup. */
 function backupLines({ backup, findings }: Diagnosis): string[] {
   const lines = findings.filter(isAboutBackup).map((finding) => lineOf(finding));
   if (backup !== undefined) {
@@ -331,13 +337,19 @@ function groupMembers(rows: readonly MemberRow[], column: 'version' | 'quorum'):
   return groups;
 }
 
-/** `version  0.4.0`; during an upgrade, which members run which. As a column it would not fit into a terminal of 80. */
+/**
+ * Formats `version  0.4.0`, or during an upgrade one line for each version with its members. A column for versions
+ * would not fit into 80 characters.
+ */
 function versionLines(rows: readonly MemberRow[]): string[] {
   const who = groupMembers(rows, 'version');
   return [...who].map(([version, members]) => `version  ${version}${who.size === 1 ? '' : `: ${members.join(', ')}`}`);
 }
 
-/** `quorums  majority: any 2 of 3`; where members were started with several, who has which. */
+/**
+ * Formats `quorums  majority: any 2 of 3`. If members were started with different quorum systems, it lists who has
+ * which.
+ */
 function quorumLines(rows: readonly MemberRow[]): string[] {
   const who = groupMembers(rows, 'quorum');
   if (who.size === 1) return [...who.keys()].map((quorum) => `quorums  ${quorum}`);
@@ -358,7 +370,7 @@ function printStores(sheet: Sheet, stores: readonly StoreRow[], most: number): v
   if (stores.length > most) sheet.paragraph(`… of ${stores.length} stores; see --limit or synodctl store list`);
 }
 
-/** `survives  the loss of any 2 machines` */
+/** Formats a line such as `survives  the loss of any 2 machines`. */
 function survivalLines(losses: number | null): string[] {
   if (losses === null) return [];
   return [
@@ -366,7 +378,7 @@ function survivalLines(losses: number | null): string[] {
   ];
 }
 
-/** `zones  any one of zones a, b, c may fail` */
+/** Formats lines such as `zones  any one of zones a, b, c may fail`. */
 function zoneLines({ zones, downZones, list }: Diagnosis): string[] {
   const lines = [...downZones.map(describeDownZone), ...describeZones(zones)].map(({ en }) => en);
   if (list?.members.some(({ zone }) => zone !== '' && zone === list.leaderZone) === true)
@@ -374,7 +386,7 @@ function zoneLines({ zones, downZones, list }: Diagnosis): string[] {
   return lines.map((line) => showLine(`zones  ${line}`));
 }
 
-/** Said once for all members that allow faults and have none. */
+/** Returns one line for all members that allow injected faults but have none active. */
 function faultLines(rows: readonly MemberRow[]): string[] {
   const isOn = rows.some(({ notes }) => notes.includes(FAULTS_ON));
   return isOn ? [`${FAULTS_ON}: members accept synodctl fault`] : [];
@@ -385,7 +397,10 @@ function faultNotes(process: Process | undefined): string[] {
   return process.faults.length === 0 ? [FAULTS_ON] : process.faults.map((fault) => `fault ${fault}`);
 }
 
-/** Findings are about one process of each id. Of a second one, there is only its own word. */
+/**
+ * Lists a member's problems. The diagnosis covers one process for each id, so a second process with that id shows only
+ * its own reason for not being ready.
+ */
 function problemNotes(member: Member, response: MemberResponse, { findings, members }: Diagnosis): string[] {
   if (!members.includes(member)) return [whyNotReady(response)];
   return findings
@@ -393,7 +408,7 @@ function problemNotes(member: Member, response: MemberResponse, { findings, memb
     .map((finding) => (finding.reason.code === 'not-ready' ? finding.reason.why : lineOf(finding)));
 }
 
-/** `all`: also of Synod's own logs. */
+/** Returns a note with facts about a member. With `all`, it also covers Synod's internal logs. */
 function factNote(response: MemberResponse, all: boolean): string {
   switch (response.role) {
     case 'acceptor': {
@@ -417,7 +432,7 @@ function factNote(response: MemberResponse, all: boolean): string {
 
 function shownMember(row: MemberRow): Row {
   const { role, id, uptimeMs, logs, leads, bytes, bytesMax } = row;
-  // What is nearly empty is no news; --json has all of them.
+  // Show only queues that are more than 2 % full; `--json` has all of them.
   const busy = row.queues.filter((queue) => queue.length * 50 > queue.limit);
   const queued = busy.map(({ name, length, limit }) => `${name} ${length}/${limit}`);
   const share =

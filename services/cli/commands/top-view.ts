@@ -1,4 +1,4 @@
-/** What `synodctl top` shows: what every member says now, and what happened since it was asked before. */
+/** Computes what `synodctl top` shows: each member's current state, and its activity since the previous sample. */
 import type { Activity } from '#shared/wire/gen/synod/v1/common.ts';
 import type { Endpoints } from '#shared/ops/endpoints.ts';
 import type { Member, MemberResponse } from '#shared/ops/gather.ts';
@@ -12,7 +12,7 @@ import { summaryOf } from '#shared/ops/diagnosis/render.ts';
 import { summarizeMember } from '#shared/ops/member-rows.ts';
 import type { MemberSummary } from '#shared/ops/member-rows.ts';
 
-/** What all members said at one moment. */
+/** The status responses of all members at one moment. */
 export interface Sample {
   /** Monotonic milliseconds. */
   readonly at: number;
@@ -20,7 +20,7 @@ export interface Sample {
   readonly notFound?: Endpoints['notFound'];
 }
 
-/** Milliseconds; null where nothing happened. */
+/** Latency quantiles in milliseconds; null if nothing was measured. */
 export interface Quantiles {
   readonly p50: number | null;
   readonly p99: number | null;
@@ -29,33 +29,33 @@ export interface Quantiles {
 export interface Row {
   readonly id: number;
   readonly state: 'ready' | 'not ready' | 'down' | 'not asked' | 'spare';
-  /** Why it is not ready; empty when it is. */
+  /** Why the member is not ready; empty if it is. */
   readonly why: string;
-  /** How often each happened in a second; null: not known yet. */
+  /** Events per second, by name; null until there are two samples. */
   readonly perSecond: Readonly<Record<string, number | null>>;
   readonly ms: Readonly<Record<string, Quantiles>>;
-  /** What stands now. */
+  /** Current values of gauges, by name. */
   readonly now: Readonly<Record<string, number>>;
 }
 
 export interface LogView extends LogRow {
-  /** Slots that were chosen in a second. */
+  /** Slots chosen per second. */
   readonly chosenPerSecond: number | null;
 }
 
 export interface View {
-  /** Milliseconds between the two looks; null: nothing is known of before. */
+  /** Milliseconds between the two samples; null if there is only one. */
   readonly overMs: number | null;
   readonly deciding: { readonly canDecide: boolean | null; readonly code: string; readonly summary: string };
   readonly proposers: readonly Row[];
   readonly acceptors: readonly Row[];
   readonly learners: readonly Row[];
-  /** The busiest come first. */
+  /** The stores, busiest first. */
   readonly stores: readonly StoreRow[];
   readonly logs: readonly LogView[];
 }
 
-/** How proposals ended, whichever protocol they were for. */
+/** The outcomes of proposals, which are summed over all protocols. */
 export const ENDS = ['chosen', 'known', 'refused', 'timeout'] as const;
 
 export function viewOf(before: Sample | undefined, now: Sample): View {
@@ -76,7 +76,7 @@ export function viewOf(before: Sample | undefined, now: Sample): View {
     const chosenPerSecond = was === null || is === null || overMs === null ? null : perSecond(is - was, overMs);
     return { ...row, chosenPerSecond };
   });
-  // What moves comes first.
+  // List the busiest logs first.
   logs.sort((a, b) => (b.chosenPerSecond ?? 0) - (a.chosenPerSecond ?? 0) || b.queued - a.queued);
   const diagnosis = diagnose(now);
   return {
@@ -99,9 +99,9 @@ function rowOf(member: Member, before: Member | undefined): Row {
   if (typeof response === 'string') return { id, state, why: response, perSecond: {}, ms: {}, now: {} };
   const past = before === undefined || typeof before.response === 'string' ? undefined : before.response;
   const { tallies, times } = response.status.activity ?? { tallies: [], times: [] };
-  // A member that started since then counts from zero again.
+  // Ignore the previous sample of a member that has restarted, because its counters began again at zero.
   const then = past === undefined || uptimeOf(past) > uptimeOf(response) ? undefined : past.status.activity;
-  // By the member's own clock, because it may have answered late in only one of the two looks.
+  // Measure the interval by the member's own clock, because it may have answered late in only one of the two samples.
   const overMs = past === undefined ? 0 : uptimeOf(response) - uptimeOf(past);
   const rates = Object.fromEntries(
     tallies.map(({ name, count }) => [
@@ -125,7 +125,7 @@ function rowOf(member: Member, before: Member | undefined): Row {
   };
 }
 
-/** Of both protocols together. */
+/** Sums the rate of each outcome over the protocols. */
 function endsOf(rates: Readonly<Record<string, number | null>>): Record<string, number | null> {
   return Object.fromEntries(
     ENDS.map((end) => {
@@ -169,8 +169,8 @@ function quantilesOf(boundsUs: readonly number[], counts: readonly number[]): Qu
 }
 
 /**
- * Milliseconds below which a share of what was counted lies, taken as evenly spread between two bounds, as Prometheus does. What took
- * longer than the last bound counts as that bound. Null where nothing was counted.
+ * Estimates a quantile of a histogram in milliseconds, interpolating within a bucket as Prometheus does. Samples above
+ * the last bound count as that bound. Returns null if there are no samples.
  */
 export function quantile(boundsUs: readonly number[], counts: readonly number[], share: number): number | null {
   const total = counts.reduce((sum, count) => sum + Math.max(0, count), 0);

@@ -148,7 +148,7 @@ export function progressReporter({ print }: StoreContext): (counts: { keys: numb
 function notEmpty({ place }: StoreContext): ClientError {
   return new ClientError(
     'FAILED_PRECONDITION',
-    `the store at ${place.addresses.join(',')} has keys already. Check that it is the one you mean. With --replace, what is copied takes the place of all that it holds`,
+    `the store at ${place.addresses.join(',')} has keys already. Check that it is the one you mean. With --replace, all its keys are replaced`,
     'none',
   );
 }

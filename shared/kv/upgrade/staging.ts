@@ -31,7 +31,7 @@ export interface Tally {
   readonly clock: number;
 }
 
-/** Stages one record. Throws a Refusal if it is invalid. */
+/** Writes one record of a snapshot that is being installed into rows that clients do not see yet. Throws a Refusal if it is invalid. */
 export function stage(idle: WritableRows, tally: Tally, record: Recorded | undefined): void {
   switch (record?.$case) {
     case 'key':

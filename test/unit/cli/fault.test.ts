@@ -249,7 +249,7 @@ describe('healing and looking', () => {
 test.each([
   ['partition acceptor-1', 'A[,B…] from C[,D…]'],
   ['partition acceptor-1 to proposer-1', 'A[,B…] from C[,D…]'],
-  ['partition acceptor-9 from proposer-1', '"acceptor-9" is nobody in SYNOD_ENDPOINTS: there are acceptor-1'],
+  ['partition acceptor-9 from proposer-1', '"acceptor-9" names no member of SYNOD_ENDPOINTS: there are acceptor-1'],
   ['partition acceptor-1 from acceptor-1', 'acceptor-1 is named on both sides'],
   ['partition learners from learner-1', 'nobody is left on one side'],
   ['partition clients from clients', 'clients is named on both sides'],
