@@ -4,6 +4,7 @@ import type { OptionValues } from '@commander-js/extra-typings';
 import { readName } from '#shared/ops/text.ts';
 import { parseTimeout } from './parse.ts';
 
+// eslint-disable-next-line @typescript-eslint/no-generated-empty-object-type -- Commander intersects each flag's type with this one.
 type NoFlags = Record<never, never>;
 
 /** The type of the parsed flags of a `syntax()`. */

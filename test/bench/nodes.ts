@@ -41,7 +41,9 @@ export async function startNodes(data: string, hasTls: boolean, quota: string, s
   const resources = new AsyncDisposableStack();
   resources.defer(release);
   resources.defer(showSecrets(() => secret));
-  resources.defer(async () => void (await Promise.all(nodes.map((each) => each.stop()))));
+  resources.defer(async () => {
+    await Promise.all(nodes.map((each) => each.stop()));
+  });
   const isReady = async (each: RoleProcess): Promise<boolean> => {
     signal.throwIfAborted();
     if (each.pid === undefined) throw new Error(`node ${each.member.id} does not run: ${each.lastEnd}`);

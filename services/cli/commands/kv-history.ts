@@ -88,7 +88,7 @@ export const diffCommand = storeCommand({
   takes: syntax(FORM_FLAGS)
     .argument('<key>')
     .argument('[revisions...]', 'up to two revisions', repeated(wholeNumber('REVISION', 1))),
-  async run([given, revisions = []], options, context) {
+  async run([given, revisions], options, context) {
     const { io, json, print, place } = context;
     const key = requireKey(given);
     const form = formOf(options);

@@ -155,7 +155,10 @@ export class Members {
    * directory.
    */
   close(lastWork: readonly Promise<void>[] = []): Promise<void> {
-    if (!this.#resources.disposed) this.#resources.defer(async () => void (await Promise.allSettled(lastWork)));
+    if (!this.#resources.disposed)
+      this.#resources.defer(async () => {
+        await Promise.allSettled(lastWork);
+      });
     return this.#dispose();
   }
 
