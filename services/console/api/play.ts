@@ -32,7 +32,7 @@ export interface FaultLine {
   /** Null if the fault was not injected from the playground, but with synodctl or by a tour. */
   readonly hurt: FaultSpec | null;
   readonly text: Text;
-  /** An English description of the fault. Set only if `hurt` is null. */
+  /** An English description of the fault. Set only for a fault from outside the playground. */
   readonly quote?: string;
   /** The link directions that this fault cuts. */
   readonly cuts: readonly { readonly from: Who; readonly to: Who }[];

@@ -311,8 +311,8 @@ export class Applier {
   // ── why a log is not progressing ───────────────────────────────────────────────────────────────────────────────────
 
   /**
-   * Whether so much of the log is unapplied that new commands should be refused, because the acceptors would have to
-   * keep them all.
+   * Whether new commands should be refused because this learner is too far behind in applying the log. The acceptors
+   * would have to keep them all.
    */
   isFarBehind(log: string): boolean {
     const { machine, backlog, followed } = this.#node;

@@ -97,7 +97,7 @@ export class EndedLogs {
   }
 
   /**
-   * Resolves once so many acceptors have dropped the log that no value can be chosen in it. Rejects with
+   * Resolves once too few acceptors still have the log to choose a value in it. Rejects with
    * DEADLINE_EXCEEDED after `timeoutMs`, although the removal continues.
    */
   over(log: string, timeoutMs: number): Promise<void> {

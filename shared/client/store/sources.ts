@@ -102,7 +102,7 @@ export function eventSource<Event>(learners: Learners, machine: string, closed: 
     try {
       await commands.next();
     } catch (error) {
-      // The slot is already trimmed, so many commands have run since, and there may be new events to read.
+      // A trimmed slot means that later commands have run, so there may be new events to read.
       if (!hasReason(error, 'values-dropped')) throw error;
     } finally {
       await commands.return();

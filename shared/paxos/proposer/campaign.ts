@@ -18,7 +18,7 @@ export type CampaignResult =
       readonly outcome: 'rejected' | 'timeout';
       /** Why the last acceptor refused. */
       readonly reason: Rejected['reason'] | undefined;
-      /** Whether so many acceptors have full journals that the rest form no quorum. */
+      /** Whether the acceptors whose journals still have space are too few for a quorum. */
       readonly isFull: boolean;
     };
 
