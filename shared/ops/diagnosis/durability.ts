@@ -40,10 +40,10 @@ export function limitByLearners(acceptorLosses: number, holding: Holding | undef
 
 /**
  * Returns how many more machines can fail now, in any combination. Null if there is no quorum, or if the responses do
- * not show it.
+ * not show it. An acceptor that runs but cannot vote, because it is cut off or its journal is full, counts as failed.
  */
-export function survivedLosses({ quorum, ids, up }: Voters, holding: Holding | undefined): number | null {
+export function survivedLosses({ quorum, ids, voting }: Voters, holding: Holding | undefined): number | null {
   if (quorum === undefined || holding === undefined) return null;
-  const losses = toleratedLosses(quorum, maskOf(ids, up));
+  const losses = toleratedLosses(quorum, maskOf(ids, voting));
   return losses < 0 ? null : limitByLearners(losses, holding);
 }

@@ -43,6 +43,8 @@ interface World {
   readonly notReady?: Readonly<Record<string, string>>;
   /** Proposers hear no acceptor. */
   readonly cut?: boolean;
+  /** Acceptors that answer the operator, but that no other member can reach. */
+  readonly isolated?: readonly string[];
   /** Learners hear no acceptor. */
   readonly deaf?: boolean;
   /** Learners hear no other learner. */
@@ -78,6 +80,7 @@ function cluster({
   waiting = [],
   notReady = {},
   cut = false,
+  isolated = [],
   deaf = false,
   apart = false,
   cutOff = [],
@@ -116,6 +119,8 @@ function cluster({
           queuedBytes: 0,
           connected:
             !down.includes(other.name) &&
+            !isolated.includes(other.name) &&
+            !isolated.includes(each.name) &&
             !(other.role === 'acceptor' && stale.includes(each.name)) &&
             !(apart && each.role === 'learner' && other.role === 'learner') &&
             !(other.role === 'acceptor' && (each.role === 'learner' ? deaf : each.role === 'proposer' && cut)),
@@ -439,6 +444,8 @@ describe('the first line of status', () => {
   test.each<[World, number | null]>([
     [{}, 1],
     [{ down: ['a1'] }, 0],
+    [{ isolated: ['a1'] }, 0],
+    [{ waiting: ['a1'] }, 0],
     [{ down: ['l1'] }, 0],
     [{ down: ['a1', 'a2'] }, null],
     [{ cut: true }, null],
