@@ -272,6 +272,8 @@ const list = clusterCommand({
         ],
       }));
       sheet.table(['member', 'id', 'left', 'lost', 'held', 'what'], shown, { long: 'what' });
+      sheet.paragraph('');
+      sheet.paragraph('"lost" and "held" count the messages of all faults since the member started.');
       return sheet.lines;
     });
     return withoutSome(asked, context);
