@@ -164,7 +164,7 @@ export class Acceptors {
       .filter((each) => !answers(each))
       .map((each) => `acceptor ${each.id}: ${whyNot(each)}`)
       .join('; ');
-    return `${bitCount(this.answering)} of ${quorum.size} are heard and a quorum is needed (${quorum.name}); ${why}`;
+    return `${bitCount(this.answering)} of ${quorum.size} acceptors respond, and a quorum is needed (${quorum.name}); ${why}`;
   }
 
   /**

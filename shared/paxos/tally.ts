@@ -63,9 +63,10 @@ export function assertOneChosen(
 /** Describes, for operators, why a slot with these tallies has not been learned yet. */
 export function describeTallies(tallies: readonly Tally[], quorum: QuorumSystem): string {
   const [best] = [...tallies].sort((a, b) => bitCount(b.voters) - bitCount(a.voters));
-  if (best === undefined) return 'has no vote that was heard here';
-  if (isChosen(best, quorum)) return 'is chosen, and its value was not heard here';
-  return `has votes of ${bitCount(best.voters)} at ballot ${formatBallot(best.ballot)}; quorum is ${quorum.name}`;
+  if (best === undefined) return 'has no vote that this learner has received';
+  if (isChosen(best, quorum)) return 'is chosen, but this learner has not received its value';
+  const votes = `${bitCount(best.voters)} of ${quorum.size} votes`;
+  return `has ${votes} at ballot ${formatBallot(best.ballot)}; quorum is ${quorum.name}`;
 }
 
 /**

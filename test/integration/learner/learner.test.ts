@@ -232,7 +232,7 @@ describe('linearizable reads', () => {
     cluster.vote('x', 0, [open()], cluster.acceptors.slice(0, 1));
     for (const acceptor of cluster.acceptors.slice(1, 2)) await acceptor.close();
     const request = { header: undefined, log: 'x', from: 0, limit: 0, linearizable: true, all: false };
-    const error = await refusalSaying(/slot 0 has votes of 1/, (timeoutMs) =>
+    const error = await refusalSaying(/slot 0 has 1 of 3 votes/, (timeoutMs) =>
       client.unary(service.read, request, { timeoutMs }),
     );
     expect(error.code).toBe('DEADLINE_EXCEEDED');
@@ -333,7 +333,7 @@ describe('for operators', () => {
       call,
     );
     expect(logs.logs).toMatchObject([{ log: 'x', applied: 1, seen: 2, sessions: 1 }]);
-    expect(logs.logs[0]?.waitsFor).toMatch(/slot 1 has votes of 1 at ballot/);
+    expect(logs.logs[0]?.waitsFor).toMatch(/slot 1 has 1 of 3 votes at ballot/);
     const all = await client.unary(service.logs, { header: undefined, log: '', after: '', limit: 1, all: true }, call);
     expect(all).toMatchObject({ logs: [{ log: 'synod.probe-1' }], more: true });
     await untilReady();

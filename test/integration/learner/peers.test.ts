@@ -325,7 +325,7 @@ test.each([
     'another roster counts no vote of them',
     '2',
     300,
-    /0 of 3 are heard(.*has learned from acceptors with other disks){3}/s,
+    /0 of 3 acceptors respond(.*has learned from acceptors with other disks){3}/s,
   ],
   ['the same roster goes on', '1', 400, /\[\+\] acceptors/],
 ])('a learner that meets acceptors of %s', async (_, digit, end, said) => {

@@ -39,7 +39,9 @@ test('a learner is not ready, and takes no command, while a quorum of acceptors 
   expect(await reasonsWith('1,2')).toEqual([]);
   second!.losesQuestions = true;
   expect(await reasonsWith('1')).toEqual([
-    expect.stringMatching(/1 of 3 are heard.*acceptor 3: it is connected, but has not answered the last \d+ probes/),
+    expect.stringMatching(
+      /1 of 3 acceptors respond.*acceptor 3: it is connected, but has not answered the last \d+ probes/,
+    ),
   ]);
   // It would not learn the result of a command, so another learner should take it.
   clock.advance(10_000);

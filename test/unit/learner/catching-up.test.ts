@@ -480,7 +480,7 @@ test('slots behind a long command are not missing, and the command is named as w
   node.agreement.holds(2, LOG, 2);
   expect(node.lag(node.blockedEverywhere([2]))).toBe(200_007);
   expect(node.waitsFor(LOG)).toMatch(/^applying slot 1 has taken \d\.\d s so far/);
-  expect(node.waitsFor('other')).toBe('slot 0 has no vote that was heard here');
+  expect(node.waitsFor('other')).toBe('slot 0 has no vote that this learner has received');
 });
 
 test('a plain log that waits for space counts as missing once another learner holds more of it, and its floor is asked for', async () => {

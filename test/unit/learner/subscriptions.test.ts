@@ -86,7 +86,7 @@ test('a subscriber is sent to another learner if this one goes on lacking droppe
 test('without a quorum, only a subscriber that has asked for one is sent away', () => {
   const { subscribe, subscriptions } = learner();
   const streams = [subscribe('a', { metadata: { hasleader: 'true' } }), subscribe('a')];
-  subscriptions.checkWaiting('1 of 3 are heard');
+  subscriptions.checkWaiting('1 of 3 acceptors respond');
   expect(streams.map(({ error }) => error)).toMatchObject([{ code: 'UNAVAILABLE' }, undefined]);
 });
 

@@ -393,7 +393,7 @@ describe('a gap', () => {
     const r = new Rig();
     r.vote(1, votes(classic(3), 0, 'x'));
     expect(r.learner.waitsFor(LOG)).toBe(
-      'slot 0 has votes of 1 at ballot 3.p1.aaaaaaaa; quorum is majority: any 2 of 3',
+      'slot 0 has 1 of 3 votes at ballot 3.p1.aaaaaaaa; quorum is majority: any 2 of 3',
     );
   });
 });
