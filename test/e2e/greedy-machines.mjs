@@ -1,4 +1,4 @@
-/** State machines whose commands hold so many MiB of the heap, which no estimate sees. A question is answered with the number of commands. */
+/** State machines whose command N writes N thousand small rows. A question is answered with the number of commands. */
 const COUNT = Buffer.from('count');
 
 const greedy = {
@@ -7,13 +7,13 @@ const greedy = {
   *apply(command, rows) {
     const count = Number(Buffer.from(greedy.read(command, rows)).toString());
     rows.set(COUNT, Buffer.from(String(count + 1)));
-    const held = [];
-    while (held.length < 16 * Number(Buffer.from(command).toString())) {
-      held.push(new Array(8_192).fill(0.5));
-      yield;
+    const rowCount = 1_000 * Number(Buffer.from(command).toString());
+    for (let row = 0; row < rowCount; row++) {
+      rows.set(Buffer.from(`row ${row}`), command);
+      if (row % 100 === 0) yield;
     }
     return command;
   },
 };
 
-export const machines = { a: greedy, b: greedy, c: greedy, huge: greedy };
+export const machines = Object.fromEntries([...'abcdef', 'huge'].map((name) => [name, greedy]));

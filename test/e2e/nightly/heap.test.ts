@@ -1,4 +1,4 @@
-/** Goal: long commands that need more than the heap end no learner (R14). Method: real processes, with the heap of the smallest deployment. */
+/** Goal: long commands whose changes need more than the heap end no learner (R14). Method: real processes, with the heap of the smallest deployment. */
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { Harness, ROOT, built, eventually, synodctl } from '../../support/cluster.ts';
@@ -20,35 +20,34 @@ async function ctl(...args: string[]): Promise<string> {
   return out.trim();
 }
 
-/** How many commands learner 2 has put back. Throws if it has ended. */
-function putBack(): number {
+/** Throws if learner 2 has ended, for example because its heap was full. */
+function requireRunning(): void {
   if (harness.cluster.pid('learner', 2) === undefined) throw new Error(harness.cluster.lastEnd('learner', 2));
-  return harness.logLines('learner', 2, 0).filter(({ msg }) => msg.includes('put back')).length;
 }
 
-test('commands that fit only one at a time each take effect once at a learner that catches up', async () => {
-  const machines = ['a', 'b', 'c'];
+test('commands that do not fit together each take effect once at a learner that catches up', async () => {
+  const machines = [...'abcdef'];
   for (const machine of machines) await ctl('execute', machine, '1');
-  expect(putBack()).toBe(0);
   await harness.end('learner', 2);
-  for (const machine of machines) await ctl('execute', machine, '150');
+  for (const machine of machines) await ctl('execute', machine, '250', '--timeout', '120');
   await harness.allBack();
-  await eventually('they are put back', () => putBack() > 0);
   await harness.end('learner', 1);
-  for (const machine of machines) expect(await ctl('ask', machine, '{}')).toBe('2');
+  for (const machine of machines) expect(await ctl('ask', machine, '{}', '--timeout', '120')).toBe('2');
+  requireRunning();
   await harness.allBack();
 });
 
-test('a command that never fits holds up only its own log, which can be ended', async () => {
-  const before = putBack();
-  const executing = synodctl(harness.cluster.portBase, ['execute', 'huge', '1000']);
-  await eventually('it is put back', () => putBack() > before);
+test('a command that never fits stops only its own log, which can be ended', async () => {
+  const executing = synodctl(harness.cluster.portBase, ['execute', 'huge', '10000']);
+  await eventually('learner 2 says what the command needs', () => {
+    requireRunning();
+    return JSON.stringify(harness.logLines('learner', 2, 0)).includes('higher --max-old-space-size');
+  });
   expect(await ctl('counter', 'add', 'visits')).toBe('visits 1');
-  const status = await synodctl(harness.cluster.portBase, ['status', '--log', 'synod.machine.huge']);
-  expect(status.out).toMatch(/put\s+back/);
   await eventually('status names the log', async () =>
-    /STALLED\s+in\s+log\s+synod.machine.huge/.test((await synodctl(harness.cluster.portBase, ['status'])).out),
+    /^LOGS STOPPED[^]*synod\.machine\.huge/.test((await synodctl(harness.cluster.portBase, ['status'])).out),
   );
   await ctl('log', 'end', 'synod.machine.huge');
   expect((await executing).code).not.toBe(0);
+  requireRunning();
 });
