@@ -210,8 +210,9 @@ async function sayMissingValues(
       tls: cluster.tls,
     };
     const learners = (await gather(reach, { all: false, logsMax: 0 })).filter(({ place }) => place.role === 'learner');
+    // `gather` also asks the learners of an earlier start, which the acceptors still list and this start does not run.
     const running = learners
-      .filter(({ place }) => cluster.refusal('learner', place.id) === undefined)
+      .filter(({ place }) => places.some(({ id }) => id === place.id && cluster.refusal('learner', id) === undefined))
       .map(({ response }) => response);
     const haveAllAnswered = running.every((response) => typeof response !== 'string');
     const missing = haveAllAnswered ? missingValues(learners) : undefined;
