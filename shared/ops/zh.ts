@@ -233,7 +233,7 @@ export const CHINESE = {
     '应答的学习者都没有至少{affected}中已丢弃或损坏的值',
   'no learner that answers has the dropped or damaged values of {affected}':
     '应答的学习者都没有{affected}中已丢弃或损坏的值',
-  'They cannot be read, and nothing can be written there. Start {whom} with its data directory, or see docs/run/maintain.md#when-every-copy-is-damaged.':
+  'They cannot be read, and nothing can be written there. Start {whom} with the same data as before, or see docs/run/maintain.md#when-every-copy-is-damaged.':
     '这些值无法读取，那里也无法写入。请用原来的数据目录启动{whom}，或参见 docs/run/maintain.md#when-every-copy-is-damaged。',
   'proposals may fail': '提案可能失败',
   'no proposer is ready and reaches both a quorum and a learner': '没有提议者既已就绪，又能联系到法定人数和学习者',

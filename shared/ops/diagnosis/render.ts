@@ -198,7 +198,7 @@ const WORDS: { readonly [R in Reason as R['code']]: Entry<R> } = {
         ? text('no learner that answers has the dropped or damaged values of at least {affected}', { affected })
         : text('no learner that answers has the dropped or damaged values of {affected}', { affected }),
       text(
-        'They cannot be read, and nothing can be written there. Start {whom} with its data directory, or see docs/run/maintain.md#when-every-copy-is-damaged.',
+        'They cannot be read, and nothing can be written there. Start {whom} with the same data as before, or see docs/run/maintain.md#when-every-copy-is-damaged.',
         { whom },
       ),
     ];
