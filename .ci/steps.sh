@@ -112,6 +112,8 @@ system_packages() {
   fi
   # The example in Go and etcd's client for Rust generate their code with protoc.
   if grep -rqsw protoc test && ! command -v protoc >/dev/null; then missing+=(protobuf-compiler); fi
+  # etcd's .proto files import descriptor.proto, which Debian packages separately from protoc.
+  [ -f /usr/include/google/protobuf/descriptor.proto ] || missing+=(libprotobuf-dev)
   # Third-party clients call our gRPC server (test/interop).
   if [ -d test/interop ]; then
     command -v openssl >/dev/null || missing+=(openssl)
