@@ -49,5 +49,6 @@ export async function buildWith(directory: string, roles: readonly string[], edi
   });
   if (unused.size > 0)
     throw new Error(`the sources have changed, and these edits no longer apply: ${[...unused].join('; ')}`);
-  symlinkSync(join(ROOT, 'node_modules'), join(directory, 'node_modules'));
+  // A role finds the files of the package, such as the descriptors for reflection, through its package.json.
+  for (const name of ['node_modules', 'package.json']) symlinkSync(join(ROOT, name), join(directory, name));
 }
