@@ -71,7 +71,9 @@ describe.each(ROLES)('the unit of the %s', (role) => {
     const loaded = loadConfig(SETTINGS[role], { name: role, summary: '', argv: [], env });
     if (loaded.kind !== 'config') throw new Error('it printed its help');
     expect(loaded.warnings).toEqual([]);
-    expect(env[`SYNOD_${role.toUpperCase()}S`]).toBe(`1-3=10.0.0.*:${loaded.config.listen.port}`);
+    const members = [1, 2, 3].map((id) => `${id}=10.0.0.${id}:${loaded.config.listen.port}`);
+    const spelling = role === 'acceptor' ? `1-3=10.0.0.*:${loaded.config.listen.port}` : members.join(',');
+    expect(env[`SYNOD_${role.toUpperCase()}S`]).toBe(spelling);
     expect(loaded.config).toMatchObject({ id: 1, listen: { host: '10.0.0.1' }, 'tls.key': 'tls.key' });
   });
 

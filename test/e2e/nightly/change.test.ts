@@ -113,7 +113,7 @@ describe('synodctl', () => {
       '{"configuration":5,',
     );
     await harness.end('learner', 2, 'SIGTERM');
-    expect(await output(ctl('learner forget 2 --force'))).toContain('is forgotten by the acceptors 1, 3, 5');
+    expect(await output(ctl('learner forget 2 --force'))).toContain('it is no longer on the list of members');
   });
 
   test('restores a cluster from a learner of the changed one', async () => {

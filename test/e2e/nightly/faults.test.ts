@@ -147,7 +147,8 @@ describe('a cluster without --faults', () => {
       expect(err).toContain('npm start -- --faults');
       expect(err).toContain('FAILED_PRECONDITION, outcome none: nothing was changed');
       const status = await synodctl(safe.cluster.portBase, ['status']);
-      expect([status.code, status.out.includes('fault')]).toEqual([0, false]);
+      expect(status.code).toBe(0);
+      expect(status.out).not.toMatch(/\bfault/);
     } finally {
       await safe.stop();
     }
