@@ -242,9 +242,9 @@ export class Guard {
     try {
       if (this.#isDraining) {
         // During shutdown, still serve a unary call that was sent before the client saw GOAWAY, because many clients
-        // never retry a write. Calls from grpc-js are refused, because those clients get GOAWAY only once they have no
-        // calls left.
-        if (responseStream || call.served.headers.isOfGrpcJs)
+        // never retry a write. Refuse it only while GOAWAY waits for the connection's calls, because a busy client
+        // would otherwise never get it.
+        if (responseStream || call.served.defersGoAway === true)
           throw new SynodError('UNAVAILABLE', 'this server is stopping').because('shutting-down');
         call.stop();
       }

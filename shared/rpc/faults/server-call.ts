@@ -86,6 +86,10 @@ class ServerCall implements ServedCall, CallListener {
     return this.#call.permit;
   }
 
+  get defersGoAway(): boolean | undefined {
+    return this.#call.defersGoAway;
+  }
+
   get deadline(): number {
     return this.#call.deadline;
   }

@@ -29,6 +29,8 @@ export interface ServedCall {
    * message. Calls from members have none.
    */
   readonly permit?: Permit | undefined;
+  /** Whether the server is closing, and holds back its GOAWAY until the calls on this connection have ended. */
+  readonly defersGoAway?: boolean | undefined;
   /** When the call must have ended, in milliseconds of `performance.now()`. A handler may bring it forward. */
   deadline: number;
   /**
@@ -73,6 +75,7 @@ export type Route =
 export interface Carrier {
   readonly peer: string;
   readonly identity: unknown;
+  readonly defersGoAway: boolean;
   /** Sends the response headers. */
   readonly start: (call: Call, fields: Fields) => void;
   /** Sends a small message immediately if flow control allows it. Returns whether it was sent. */
@@ -168,6 +171,10 @@ export class Call extends Backlog implements ServedCall {
 
   get identity(): unknown {
     return this.#carrier.identity;
+  }
+
+  get defersGoAway(): boolean {
+    return this.#carrier.defersGoAway;
   }
 
   /** Whether the call is still active: it has not been cancelled, and no final status has been set. */

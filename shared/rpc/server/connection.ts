@@ -81,6 +81,7 @@ export class Connection implements Carrier {
   #state: 'open' | 'warned' | 'retiring' | 'ended' | 'refused' | 'closed' = 'open';
   /** The number of ticks since the first GOAWAY. */
   #ticksSinceWarning = 0;
+  #isServerClosing = false;
 
   /** `identity` becomes `ServedCall.identity` for every call on this connection. */
   constructor(socket: Socket, isPlain: boolean, hub: Hub, identity?: unknown) {
@@ -118,6 +119,7 @@ export class Connection implements Carrier {
       // Use a microtask, so that the delivery does not run inside the code that released the permit.
       deliverLater: (call) => queueMicrotask(() => this.#schedule(() => this.resume(call))),
       onGone: () => {
+        if (this.defersGoAway) this.retireForShutdown();
         if (this.calls.size === 0 && (this.#state === 'retiring' || this.#input.hasEnded)) this.#finish();
       },
     });
@@ -414,6 +416,23 @@ export class Connection implements Carrier {
     this.#output.numbers(FRAME.goAway, 0, 0, STREAM_MAX, CODE.none);
     this.#output.ping(WARNING);
     this.flush();
+  }
+
+  /**
+   * Retires the connection now or, if a grpc-js client has calls on it, when the last of them ends. That client's next
+   * ping after GOAWAY would abort them (grpc-node issue 3068). Health and reflection calls do not count, since a health
+   * watch never ends.
+   */
+  retireForShutdown(): void {
+    this.#isServerClosing = true;
+    const hasCallsOfGrpcJs = [...this.calls.values()].some(
+      ({ headers }) => !headers.path.startsWith('/grpc.') && headers.isOfGrpcJs,
+    );
+    if (!hasCallsOfGrpcJs) this.retire();
+  }
+
+  get defersGoAway(): boolean {
+    return this.#isServerClosing && this.#state === 'open';
   }
 
   /**

@@ -23,7 +23,6 @@ import { serverLimitsOf } from './limits.ts';
 import type { Refusal, ServerLimits } from './limits.ts';
 import { Admission } from './admission.ts';
 import { STATUS } from './response-headers.ts';
-import { everyMs } from '#shared/base/every.ts';
 import type { Log } from '#shared/base/log.ts';
 import { Shortage } from '#shared/base/shortage.ts';
 import { everyBeat } from '#shared/base/ticker.ts';
@@ -74,8 +73,6 @@ const NO_LOG: Log = { debug: ignore, info: ignore, warn: ignore, error: ignore, 
 
 /** One timer enforces all deadlines. This is its minimum delay, in milliseconds. */
 const SWEEP_MS = 20;
-/** During shutdown, how often the server checks for connections that can now be retired, in milliseconds. */
-const RETIRE_MS = 10;
 
 /** This many bytes are enough to distinguish the HTTP/2 preface from any HTTP/1 method. */
 const SNIFF_BYTES = 3;
@@ -104,7 +101,8 @@ export class GrpcServer {
   readonly refusals = new Map<Refusal, number>();
   /** Connections with buffered output, to be flushed at the end of this tick. */
   #dirty: Connection[] = [];
-  readonly #timers: (() => void)[] = [];
+  #stopTicking: (() => void) | undefined;
+  #isClosing = false;
 
   constructor(options: GrpcServerOptions) {
     const {
@@ -231,7 +229,7 @@ export class GrpcServer {
         this.#server.off('error', reject);
         // Later errors, such as running out of descriptors, are only logged, because the next connection may succeed.
         this.#server.on('error', (error) => this.#shortage.begin({ port, error: error.message }));
-        this.#timers.push(everyBeat(backgroundClock, this.#hub.admission.timing.tickMs, this.#tick));
+        this.#stopTicking = everyBeat(backgroundClock, this.#hub.admission.timing.tickMs, this.#tick);
         resolve((this.#server.address() as AddressInfo).port);
       });
     });
@@ -243,11 +241,8 @@ export class GrpcServer {
    */
   async close(graceMs: number): Promise<void> {
     const closed = new Promise((resolve) => this.#server.close(resolve));
-    const retire = (): void => {
-      for (const connection of this.#connections) if (!hasCallsOfGrpcJs(connection)) connection.retire();
-    };
-    retire();
-    this.#timers.push(everyMs(realClock, RETIRE_MS, retire));
+    this.#isClosing = true;
+    for (const connection of this.#connections) connection.retireForShutdown();
     // Sockets that are in the handshake or waiting for `opening` have no calls, so close them now.
     for (const socket of [...this.#handshaking.values(), ...(this.#waiting?.keys() ?? [])]) socket.destroy();
     const late = setTimeout(() => {
@@ -256,7 +251,7 @@ export class GrpcServer {
     }, graceMs);
     await closed;
     clearTimeout(late);
-    for (const stop of this.#timers) stop();
+    this.#stopTicking?.();
     clearTimeout(this.#sweep?.timer);
   }
 
@@ -318,7 +313,10 @@ export class GrpcServer {
   }
 
   #connect(socket: Socket, identity: unknown): void {
-    this.#connections.add(new Connection(socket, this.#tlsServer === undefined, this.#hub, identity));
+    const connection = new Connection(socket, this.#tlsServer === undefined, this.#hub, identity);
+    this.#connections.add(connection);
+    // A socket that was accepted before `close` may send its first bytes only afterwards.
+    if (this.#isClosing) connection.retireForShutdown();
   }
 
   /**
@@ -361,15 +359,6 @@ export class GrpcServer {
 /** Returns a key that is unique among the open connections of a port. */
 function endsOf(socket: Socket): string {
   return `${peerOf(socket)} to ${socket.localAddress ?? ''}`;
-}
-
-/**
- * Whether a grpc-js client has calls on this connection. They must finish before GOAWAY is sent, because the client's
- * next ping after GOAWAY would abort them (grpc-node issue 3068). Health and reflection calls do not count, since a
- * health watch never ends.
- */
-function hasCallsOfGrpcJs({ calls }: Connection): boolean {
-  return [...calls.values()].some(({ headers }) => !headers.path.startsWith('/grpc.') && headers.isOfGrpcJs);
 }
 
 /**

@@ -22,7 +22,7 @@ import type { RunningServer, ServeOptions } from '#shared/rpc/serve.ts';
 import type { Clock } from '#shared/base/clock.ts';
 import { grpcClient } from '../../support/grpc-client.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
-import { call as rawCall, RawClient, request } from '../../support/raw-client.ts';
+import { call as rawCall, field, RawClient, request } from '../../support/raw-client.ts';
 import { FRAME } from '#shared/rpc/server/frames.ts';
 import { until } from '../../support/until.ts';
 import { Pieces } from '#shared/wire/calls.ts';
@@ -342,14 +342,36 @@ describe('a server', () => {
     await closed;
   });
 
-  test('serves a call that was on its way when it began to end', async () => {
+  test.each(['grpc-go', 'grpc-node-js'])('serves a call of %s that crossed its GOAWAY', async (agent) => {
     const server = await start();
     const client = new RawClient(server.port);
     await client.next(FRAME.settings);
     const closed = server.close(60_000);
     await client.next(FRAME.goAway);
-    client.send(rawCall(1, Echo.say.path), request(1, Buffer.from('{"say":"late"}')));
+    client.send(rawCall(1, Echo.say.path, field('user-agent', agent)), request(1, Buffer.from('{"say":"late"}')));
     expect((await client.next(FRAME.data)).payload.toString()).toContain('late');
+    client.socket.destroy();
+    await closed;
+  });
+
+  test('sends GOAWAY to grpc-js with the last answer, and refuses only the calls that would delay it', async () => {
+    const { promise: answer, resolve: release } = Promise.withResolvers<Say>();
+    const server = await start({ say: (said) => (said.say === 'slow' ? answer : said) });
+    const client = new RawClient(server.port);
+    const say = (stream: number, text: string): void => {
+      const body = Buffer.from(JSON.stringify({ say: text }));
+      client.send(rawCall(stream, Echo.say.path, field('user-agent', 'grpc-node-js')), request(stream, body));
+    };
+    say(1, 'slow');
+    await until(() => server.calls === 1);
+    const closed = server.close(60_000);
+    say(3, 'beside it');
+    await client.next(FRAME.headers, ({ stream }) => stream === 3);
+    release({ say: 'slow' });
+    await client.next(FRAME.data);
+    say(5, 'after it');
+    await client.next(FRAME.data, ({ stream }) => stream === 5);
+    expect(client.frames.filter(({ type }) => type === FRAME.data).map(({ stream }) => stream)).toEqual([1, 5]);
     client.socket.destroy();
     await closed;
   });
